@@ -58,10 +58,10 @@ build_in() {
     [ "${PIPESTATUS[0]}" = 0 ] || die "the build in $1 failed"
 }
 
-# kept_log TEST: where --resume keeps the test's log.  A log counts only for the same program and the same
-# source file of the test, so its name has their checksums.  run_suite sets `program_sum`.
+# kept_log TEST passed|failed: where --resume keeps the test's log.  A log counts only for the same program and the
+# same source file of the test, so its name has their checksums.  run_suite sets `program_sum`.
 kept_log() {
-    echo "$kept_logs/$program_sum/${1%.*}-$(checksum "$top/$1").log"
+    echo "$kept_logs/$program_sum/${1%.*}-$(checksum "$top/$1").$2"
 }
 
 checksum() {
@@ -78,8 +78,10 @@ run_tests() {
         ended=$((ended + 1)) log=$folder/${test%.*}.log failed_before=$failed
         printf '[%3d/%d] %s %s (%s)\n' "$ended" "$total" "$result" "$test" "$(sed -n 's/.*TIME: //p' "$log" | tail -n 1)"
         record_result "${result%:}" "$log"
-        if [[ -n $kept_logs && $result = PASS: && $failed = "$failed_before" ]]; then
-            install -D -m 644 "$log" "$(kept_log "$test")"
+        if [[ -n $kept_logs && $failed != "$failed_before" ]]; then
+            install -D -m 644 "$log" "$(kept_log "$test" failed)"
+        elif [[ -n $kept_logs && $result = PASS: ]]; then
+            install -D -m 644 "$log" "$(kept_log "$test" passed)"
         fi
     done < <(make -C "$folder" -s -j "$tests_at_once" check VERBOSE= AM_COLOR_TESTS=no "${@:3}" "TESTS=$tests" </dev/null)
     [ "$ended" = "$total" ] || record_failure "only $ended of $total tests ran in ${folder#"$top"/}"
@@ -94,8 +96,11 @@ run_suite() {
     [ -n "$tests" ] || die "there are no tests in ${arguments[*]}"
     [ -z "$kept_logs" ] || program_sum=$(checksum "$folder/holdfast")
     for test in $tests; do
-        if [[ -n $kept_logs && -f $(kept_log "$test") ]]; then
-            install -D -m 644 "$(kept_log "$test")" "$folder/${test%.*}.log"
+        # A second attempt could pass, and hide a rare bug.
+        if [[ -n $kept_logs && -f $(kept_log "$test" failed) ]]; then
+            record_failure "$test, in an earlier run.  Find the cause; to try again: rm '$(kept_log "$test" failed)'"
+        elif [[ -n $kept_logs && -f $(kept_log "$test" passed) ]]; then
+            install -D -m 644 "$(kept_log "$test" passed)" "$folder/${test%.*}.log"
             record_result PASS "$folder/${test%.*}.log"
         else
             left+=("$test")

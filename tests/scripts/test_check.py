@@ -16,6 +16,7 @@ PROJECT = {
     "holdfast": "the built program",
     "passes.sh": "true",
     "fails.sh": "echo 'AssertionError: 1 != 2'; exit 1",
+    "fails_once.sh": "test -e attempted || { echo the first attempt | tee attempted; exit 1; }",
     "fails_in_a_thread.sh": "python3 -c 'import threading; threading.Thread(target=lambda: 1 / 0).start()'",
     "leaks_in_a_pipe.sh": "echo '==1==ERROR: LeakSanitizer: detected memory leaks' | cat",
     "needs_root.sh": "echo 'SKIPPED: needs root'; exit 77",
@@ -82,12 +83,19 @@ class Check(unittest.TestCase):
             "failed: lacks_a_program: test_a: nginx", self.check("lacks_a_program.sh", 1, may_lack_programs="no")
         )
 
-    def test_a_resumed_run_repeats_all_tests_but_those_that_have_passed(self):
+    def test_a_resumed_run_keeps_passes_and_failures(self):
         tests = "passes.sh fails.sh fails_in_a_thread.sh needs_root.sh"
         self.assertIn("1 passed, 2 failed", self.check(tests, 1, resume="kept"))
         output = self.check(tests, 1, resume="kept")
-        self.assertCountEqual(re.findall(r"\] \w+: (\S+)", output), tests.split()[1:])
+        self.assertEqual(re.findall(r"\] \w+: (\S+)", output), ["needs_root.sh"])
         self.assertIn("1 passed, 2 failed", output)
+
+    def test_a_flaky_test_gets_a_second_attempt_only_when_its_log_is_removed(self):
+        self.check("fails_once.sh", 1, resume="flaky")
+        command, log = re.search("to try again: (rm '(.*)')", self.check("fails_once.sh", 1, resume="flaky")).groups()
+        self.assertIn("the first attempt", (self.folder / log).read_text())
+        self.shell(command, 0)
+        self.check("fails_once.sh", 0, resume="flaky")
 
     def test_a_pass_counts_only_for_the_same_program_and_the_same_test(self):
         self.check("passes.sh", 0, resume="changed")
