@@ -527,6 +527,7 @@ struct change_op {
     raft_index index;
     raft_id old_leader;
     struct forwarded forwarded;
+    bool may_be_in_log; /* An earlier leader got the request, and its answer never came. */
 };
 
 /* ---- backups

@@ -5,7 +5,8 @@
  * `enum change_stage` in op.h lists the stages.
  *
  * A request describes the desired result, such as "X is not a member", so it is safe to repeat. If
- * the leader fails, the request is sent again to the next leader. */
+ * the leader fails, the request is sent again to the next leader. A failure of that attempt says
+ * nothing about the first one, so the outcome is then unknown. */
 #include <node/membership/change_requests.h>
 
 #include <auth/auth.h>
@@ -38,7 +39,7 @@ static void finish(struct node *node, struct op *op, enum err err, enum outcome 
 {
     TAILQ_REMOVE(&node->changes, op, link);
     node->n_changes--;
-    op->outcome = outcome;
+    op->outcome = err != OK && op->change.may_be_in_log ? OUTCOME_UNKNOWN : outcome;
     op_set_why(op, err != OK && why[0] != '\0' ? why : NULL);
     node_complete(node, op, err);
 }
@@ -64,6 +65,7 @@ static void refuse(struct node *node, struct op *op, enum err err, const char *w
 void change_submit(struct node *node, struct op *op)
 {
     op->change.stage = CHANGE_WAITING;
+    op->change.may_be_in_log = false;
     TAILQ_INSERT_TAIL(&node->changes, op, link);
     node->n_changes++;
     if (node_is_exiting(node))
@@ -341,6 +343,7 @@ void change_new_leader(struct node *node)
             op->change.request->type == MEMBER_TRANSFER_LEADER && op->change.request->id == 0;
         if (!lost || node->leader == 0)
             continue;
+        op->change.may_be_in_log |= stage != CHANGE_CHECKING_QUORUM;
         /* Most requests start over with the new leader.  But a leadership transfer that names no
          * target has already got what it wanted, and repeating it would change the leader again.
          * So move such a request to CHANGE_TRANSFERRING, where check_transfer reports success. */

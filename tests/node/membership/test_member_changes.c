@@ -816,3 +816,27 @@ TEST(a_forwarded_change_that_is_reported_as_unsent_is_sent_again)
     }
     ck_assert_uint_gt(n_resent, 0);
 }
+
+/* The follower misses the leader's reply, and sends the change again to the next leader.  That one
+ * refuses it, because the new member has been removed meanwhile. */
+TEST(a_refused_second_attempt_does_not_report_the_change_as_not_applied)
+{
+    struct cluster *cluster = reliable_cluster(3, 53);
+    uint32_t leader = must_lead(cluster), follower = (leader + 1) % 3;
+    uint32_t next_leader = 3 - leader - follower, added = cluster_add_joiner(cluster, leader);
+    const struct member_change addition = about(MEMBER_ADD, cluster, added);
+    struct client_op op;
+    cluster_isolate(cluster, added, true);
+    cluster_link(cluster, leader, follower, false);
+    client_change(cluster, follower, &op, &addition, 20000);
+    await(cluster, leader, added, true, false);
+    cluster_isolate(cluster, follower, true);
+    must_change(cluster, leader, about(MEMBER_REMOVE, cluster, added));
+    must_change(cluster, leader, about(MEMBER_TRANSFER_LEADER, cluster, next_leader));
+    cluster_isolate(cluster, follower, false);
+    client_wait(&op);
+    ck_assert_int_ne(op.err, OK);
+    ck_assert_int_ne(op.err, ERR_TIMEOUT);
+    ck_assert_int_eq(op.outcome, OUTCOME_UNKNOWN);
+    cluster_free(cluster);
+}
