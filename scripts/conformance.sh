@@ -64,10 +64,10 @@ provide_conformance() {
     export HOLDFAST_CONFORMANCE_CACHE=$cache PATH=$cache/unstable/usr/bin:$cache/conda/bin:$PATH
 }
 
-# check_conformance FOLDER: one test at a time, then the results that each reports.
+# One test at a time, then the results that each reports.
 check_conformance() {
-    local folder=$1 PATH=$PATH
-    configure_with_gcc "$folder"
+    local folder=$top/$shared_build PATH=$PATH
+    configure_shared_build
     provide_conformance
     rm -f "$folder"/tests/conformance/*.log
     tests_at_once=1 may_lack_programs=no run_suite "$folder" CONFORMANCE_RUN

@@ -41,7 +41,7 @@ check_unstable() {
             --filter=':- .gitignore' "$top/" "$root/root/holdfast"
     mapfile -t variables < <(env | grep -E '^(HOLDFAST_(SEED|CONFIGURE_FLAGS)|OMP_NUM_THREADS)=') # nproc obeys the last)
     in_root "$root" "${variables[@]}" MAKEFLAGS=-k /root/holdfast/scripts/check -- \
-        "TESTS=\$(QUICK_AND_MEDIUM_TESTS)" "${make_arguments[@]}" | tee "$folder/check.log" |
+        "TESTS=\$(LIBRARIES_RUN)" "${make_arguments[@]}" | tee "$folder/check.log" |
         sed -u 's/^/unstable: /'
     results=$(tail -n 1 "$folder/check.log")
     if [[ $results =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed$ ]]; then

@@ -32,20 +32,31 @@ QUICK_TESTS = $(filter-out $(filter-out $(QUICK_CLUSTER_TESTS),$(CLUSTER_TESTS))
 PLAIN_PASS = $(filter $(WITHOUT_ASAN) $(WITH_AND_WITHOUT_ASAN),$(ALL_TESTS))
 ASAN_PASS = $(filter-out $(WITHOUT_ASAN),$(ALL_TESTS))
 
-# The other variants of scripts/check.
+# The other variants of scripts/check.  Each runs what can differ in its build.
+# For another compiler, and for the release archive.
+SAMPLE_RUN = $(filter-out tests/lint/% tests/scripts/%,$(QUICK_TESTS))
+# For other versions of the libraries, and for linking them statically: also the tests that depend on how those behave.
+USES_LIBRARIES = tests/api/etcd/test_grpc% tests/cli/test_completion_terminal.py tests/client/test_libholdfast.py \
+    tests/compatibility/% tests/dial/% tests/http/% tests/server/test_dns_discovery.py tests/storage/% tests/tls/% \
+    tests/tools/test_certificates.py
+LIBRARIES_RUN = $(filter $(SAMPLE_RUN) $(USES_LIBRARIES),$(QUICK_AND_MEDIUM_TESTS))
 SINGLE_THREADED = tests/linear/% tests/node/%.c tests/raft/% tests/sim/% tests/statemachine/%
 TSAN_RUN = $(filter-out $(SINGLE_THREADED),$(QUICK_AND_MEDIUM_TESTS)) tests/api/test_fair_shares.py \
     tests/api/test_http_and_rest_over_tls.sh tests/api/test_http_threads.py tests/node/snapshot/test_compaction.py \
     tests/statemachine/model/test_model.c tests/storage/test_charged_growth.c tests/storage/test_crash_install.c \
     tests/storage/test_log_compaction.c
-STATIC_RUN = tests/platforms/test_static.py $(filter-out $(SLOW_TESTS) %/test_other_lmdb.py,$(CLUSTER_TESTS))
+STATIC_RUN = tests/platforms/test_static.py $(filter-out %/test_other_lmdb.py,$(filter $(LIBRARIES_RUN),$(CLUSTER_TESTS)))
 ARM64_RUN = tests/platforms/test_mixed_cluster.py \
     $(filter-out tests/storage/test_crash%,$(filter tests/storage/% tests/wire/%,$(C_TESTS)))
 CONFORMANCE_RUN = $(call tests_in,tests/conformance/% tests/tools/etcd_import/%) $(NEED_REAL_ETCD) \
     tests/auth/test_etcd_auth.py tests/docs/test_etcd_guide.py
 CHART_RUN = tests/kubernetes/test_rendering.py
 VALGRIND_RUN = tests/server/test_valgrind.py
-LONG_RUN = $(LONG_ONLY_TESTS) $(ALL_TESTS)
+
+# The tests that name a variable which a file in tests/support exports.
+tests_that_read = $(shell cd $(srcdir) && sed -n 's/^export \([A-Z_]*\)=.*/\1/p' tests/support/$1 | grep -lwFf - $(ALL_TESTS))
+LONG_RUN = $(LONG_ONLY_TESTS) $(call tests_that_read,long_settings.sh)
+SEARCH_RUN = $(call tests_that_read,search_settings.sh)
 
 TESTS = $(DEFAULT_TESTS)
 

@@ -1,20 +1,18 @@
 #!/usr/bin/env python3
-"""Three real nodes under all kinds of faults: see chaos.py.  test_chaos_variants.py has the other clusters.
-
-HOLDFAST_CHAOS_ROUNDS: rounds of random faults (10)."""
+"""Three real nodes under all kinds of faults: see chaos.py.  scripts/search runs longer, and on other clusters."""
 
 import unittest
 
 import chaos
 from support import ram_disk
-from support.cluster import SEED, env_int, main
+from support.cluster import SEED, main
 
 setUpModule = ram_disk.use_in_module
 
 
 class Chaos(unittest.TestCase):
     def test_three_nodes_stay_linearizable_and_converge(self):
-        self.assertEqual(chaos.execute(3, env_int("HOLDFAST_CHAOS_ROUNDS", chaos.ROUNDS), SEED, backup=True), [])
+        self.assertEqual(chaos.execute(3, chaos.ROUNDS, SEED, backup=True), [])
 
 
 if __name__ == "__main__":

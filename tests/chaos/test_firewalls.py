@@ -1,4 +1,4 @@
-"""Each fault of chaos_firewall.py once, on an idle cluster.  The long runs of test_chaos.py mix them with the other
+"""Each fault of chaos_firewall.py once, on an idle cluster.  scripts/search mixes them with the other
 faults, under load.  Needs root."""
 
 import unittest

@@ -1,7 +1,7 @@
 """Members are added, promoted, removed and replaced, again and again, while clients write, nodes are
 killed and links are cut.  The history must be linearizable, and the cluster as asked.
 
-HOLDFAST_MEMBER_ROUNDS: rounds of add, promote, remove (3; 100 in the long form).
+HOLDFAST_MEMBER_ROUNDS: rounds of add, promote, remove (3; 30 in scripts/search).
 HOLDFAST_MEMBER_REPLACEMENTS: dead nodes that are replaced by one command (2; 20)."""
 
 import contextlib

@@ -12,27 +12,23 @@ import tempfile
 import unittest
 
 TOP = pathlib.Path(__file__).parents[2]
-BUILD = os.environ["top_builddir"]
 CHECK = """#!/bin/sh
 step=${0##*/}
 [ "$step" != check ] || step=${1#--}
 echo "$step" >>build-calls
-[ "$step" != long ] || echo "$5" >>build-long-parts
-echo "$HOLDFAST_SEED" >build-seed
 case $2 in --resume=*) mkdir -p "${2#*=}" && echo "$step" >>"${2#*=}/calls" && cp "${2#*=}/calls" build-resumed ;; esac
 [ "$step" != "$EDITS" ] || { echo more >>src/a.c && git commit -qam "during a step"; }
-[ "$step" != "$FAILS" ] || exit 1
+[ "$step" != "$FAILS" ] || { echo "the test's output" >build-test.log && echo "failed: build-test.log"; exit 1; }
+[ "$step" != pack-clients ] || touch "$1/holdfast-1.2.3-npm.tgz" "$1/holdfast-1.2.3.whl"
 mkdir -p build-distcheck build-deb build-static/release
 touch build-distcheck/holdfast-1.2.3.tar.xz build-static/release/holdfast
 [ "$step" != deb ] || [ "$FORGETS" = deb ] || touch build-deb/holdfast_1.2.3_amd64.deb
 """
 HELM = '#!/bin/sh\ntouch "$4/holdfast-1.2.3.tgz"\n'
-CAN_PACK = (
-    shutil.which("git") and shutil.which("npm") and list(pathlib.Path("/usr/share/python-wheels").glob("wheel-*"))
-)
+CAN_PACK = shutil.which("npm") and list(pathlib.Path("/usr/share/python-wheels").glob("wheel-*"))
 
 
-@unittest.skipUnless(CAN_PACK, "git, npm or python3-wheel-whl is not installed")
+@unittest.skipUnless(shutil.which("git"), "git is not installed")
 class Release(unittest.TestCase):
     def setUp(self):
         self.top = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="holdfast-test-")))
@@ -43,7 +39,7 @@ class Release(unittest.TestCase):
         for name in "scripts", "clients":
             shutil.copytree(TOP / name, self.top / name)
         subprocess.run(["chmod", "-R", "u+w", self.top], check=True)
-        for name in "check", "style", "fuzz":
+        for name in "check", "style", "pack-clients":
             self.write(f"scripts/{name}", CHECK)
         self.write("build-kubernetes/helm4/bin/helm", HELM)
         self.write(".gitignore", "/build-*\n")
@@ -77,6 +73,7 @@ class Release(unittest.TestCase):
             text=True,
             check=False,
         )
+        self.output = ran.stdout
         self.assertIn(says, ran.stdout)
         is_complete = says == "all steps have passed"
         self.assertEqual((ran.returncode == 0, self.folder.exists()), (is_complete, is_complete), ran.stdout)
@@ -84,7 +81,7 @@ class Release(unittest.TestCase):
 
     def test_a_run_resumes_until_all_steps_have_passed_with_one_product(self):
         every_check = self.release(FAILS="tsan", says="not passed yet: tsan.")
-        self.assertLessEqual({"all", "tsan", "distcheck", "fuzz", "long"}, set(every_check))
+        self.assertLessEqual({"all", "tsan", "distcheck", "long"}, set(every_check))
         self.assertEqual(self.release(), ["tsan"])
         self.assertEqual(self.release(), [])
         listed = subprocess.check_output(["sha256sum", "--check", "SHA256SUMS"], cwd=self.folder, text=True)
@@ -93,16 +90,24 @@ class Release(unittest.TestCase):
         self.assertEqual(len(listed.splitlines()), 6, listed)
 
         self.commit("docs/page.md")
-        self.assertEqual(self.release(), ["style", "chart", "distcheck", "deb", "static"])
+        self.assertEqual(self.release(), ["style", "chart", "pack-clients", "distcheck", "static", "deb"])
         self.commit("src/b.c")
         self.assertEqual(self.release("tsan", says="not passed yet: style chart"), ["tsan"])
         self.assertCountEqual(self.release() + ["tsan"], every_check)
 
+    @unittest.skipUnless(CAN_PACK, "npm or python3-wheel-whl is not installed")
+    def test_the_libraries_are_packed(self):
+        shutil.copy(TOP / "scripts/pack-clients", self.top / "scripts")
+        self.commit("src/b.c")
+        self.release("clients", says="clients passed")
+        names = sorted(path.name for path in (self.top / "build-release/files/clients").iterdir())
+        self.assertRegex(" ".join(names), r"^holdfast-([\d.]+)-npm\.tgz holdfast-\1-py3-none-any\.whl$")
+
     def test_each_variant_of_the_checks_is_in_a_step(self):
         usage = subprocess.check_output([TOP / "scripts/check", "--help"], text=True)
         variants = set(re.findall(r"(?m)^ +--(\w+)", usage[usage.index("  --gcc ") : usage.index("--gcc shares")]))
-        # --all includes the first two, and the parts of --systems are steps of their own.
-        self.assertEqual(variants - set(self.release()), {"gcc", "asan", "systems"})
+        # --all includes the first two, the parts of --systems are steps of their own, and coverage is a measurement.
+        self.assertEqual(variants - set(self.release()), {"gcc", "asan", "systems", "coverage"})
 
     def test_a_step_keeps_its_passed_tests_only_for_the_same_product(self):
         def attempts(step, **environment):
@@ -123,27 +128,14 @@ class Release(unittest.TestCase):
         (self.top / "build-release/passed/tsan").unlink()
         self.assertEqual(attempts("tsan"), 1)
 
-    def test_a_long_step_keeps_its_seed_until_the_product_changes(self):
-        def seed(chosen=""):
-            self.release("long-node", FAILS="long", HOLDFAST_SEED=chosen, says="long-node FAILED")
-            return int((self.top / "build-seed").read_text("utf-8"))
-
-        first = seed()
-        self.commit("tests/test_repaired.py")
-        self.assertEqual(seed(), first)
+    def test_the_record_of_each_failure_outlives_later_attempts_and_commits(self):
+        for _ in range(2):
+            self.release("tsan", FAILS="tsan", says="tsan FAILED")
         self.commit("src/b.c")
-        self.assertNotEqual(seed(), first)
-        self.assertEqual(seed(chosen="7"), 7)
-
-    def test_each_long_test_is_in_one_step(self):
-        def tests_of(assignment):
-            make = ["make", "-s", "list-TESTS", assignment]
-            return subprocess.check_output(make, cwd=BUILD, env={"PATH": os.environ["PATH"]}, text=True).split()
-
         self.release()
-        parts = [tests_of(line) for line in (self.top / "build-long-parts").read_text("utf-8").splitlines()]
-        self.assertNotIn([], parts)
-        self.assertCountEqual([test for part in parts for test in part], tests_of("TESTS=$(LONG_RUN)"))
+        self.assertEqual(self.output.count("an earlier attempt failed: build-release/failures/"), 2)
+        records = [path.read_text("utf-8") for path in (self.top / "build-release/failures").iterdir()]
+        self.assertEqual([text.count("the test's output") for text in records], [1, 1])
 
     def test_a_step_does_not_pass_without_its_files_or_with_changed_sources(self):
         self.release("deb", FORGETS="deb", says="deb FAILED")

@@ -3,7 +3,7 @@
 The unit of time is a tick: a pause of 50 ms, and then a write to a second, healthy cluster.  So a slow machine has long
 ticks.
 
-HOLDFAST_ROUNDS: how often (4; 20 in check-long)."""
+HOLDFAST_ROUNDS: how often (4; 20 in scripts/search)."""
 
 import json
 import statistics

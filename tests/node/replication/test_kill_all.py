@@ -1,6 +1,6 @@
 """kill -9 of all nodes at once, under writers: nothing acknowledged is lost.
 
-HOLDFAST_ROUNDS: how often with three nodes (3; 20 in check-long);
+HOLDFAST_ROUNDS: how often with three nodes (3; 20 in scripts/search);
 HOLDFAST_ROUNDS_ALONE: how often with one (8; 50)."""
 
 import os

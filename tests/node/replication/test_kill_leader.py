@@ -1,6 +1,6 @@
 """kill -9 of the leader, again and again, under writers: nothing acknowledged is lost.
 
-HOLDFAST_ROUNDS: how often (4; 20 in check-long)."""
+HOLDFAST_ROUNDS: how often (4; 20 in scripts/search)."""
 
 import unittest
 

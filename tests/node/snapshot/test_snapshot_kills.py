@@ -1,6 +1,6 @@
 """All nodes converge even if the sender or the receiver of a snapshot is killed during the transfer.
 
-HOLDFAST_ROUNDS_SNAPSHOT: kills at random moments of a transfer (5; 50 in the long form).
+HOLDFAST_ROUNDS_SNAPSHOT: kills at random moments of a transfer (5; 20 in scripts/search).
 HOLDFAST_MISSED: above 20,000, the case that needs a large state runs too."""
 
 import random
