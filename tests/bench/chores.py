@@ -1,7 +1,8 @@
 """The chores that an operator waits for, on Holdfast and on etcd in turn, with a warm page cache.
 
     alone   one idle node: a backup, a restore, a defragmentation, a new member, and a compaction after a quarter of the
-            values have been overwritten. Holdfast's compaction is timed to the next second
+            values have been overwritten. Holdfast's compaction is timed to the next second. Holdfast also exports and
+            imports its keys
     loaded  a member joins three nodes while four clients write
 
 The flags are the defaults, except that etcd shortens its log as if each value had been written by itself. The memory is
@@ -108,6 +109,10 @@ def alone(make, args):
         revision = put_last_key(cluster)
         settle()
         yield "compaction", etcdctl(cluster, "compact", "--physical", revision, then=cluster.wait_swept)
+        if cluster.dialect != "etcd":
+            tool = f"--endpoints={cluster.urls[0]}"
+            yield "export", command(cluster, "sh", "-c", 'exec "$@" >"$0"', file, cluster.program, "export", tool)
+            yield "import", command(cluster, cluster.program, "import", file, tool)
 
 
 def loaded(make, args):
@@ -154,12 +159,14 @@ def table(results, names, markdown):
                 if what in ("elections", "refused Puts")
                 else median(runs[name], what)
                 for name in names
+                if name in runs
             )
+            others += [None] * (len(names) - len(runs))  # etcd comes last
             lines.append(
                 [
                     chore,
                     what,
-                    *map(number, (first, *others)),
+                    *("" if value is None else number(value) for value in (first, *others)),
                     *(f"{first / other:.2f}" if other else "" for other in others),
                 ]
             )

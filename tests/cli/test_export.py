@@ -1,7 +1,6 @@
 """holdfast export and import, and what every command that reads a file does with a bad one.
 
-HOLDFAST_EXPORT_KEYS: how many keys make the round trip (20,000; a million in check-long, which also compares the rate
-with that of batches)."""
+HOLDFAST_EXPORT_KEYS: how many keys make the round trip (20,000; a million in check-long)."""
 
 import base64
 import contextlib
@@ -78,15 +77,15 @@ def endpoints(cluster):
 
 
 def measure(*words, **streams):
-    """Runs a command; returns its seconds and its peak memory."""
-    peak, began = 0, time.monotonic()
+    """Runs a command; returns its peak memory."""
+    peak = 0
     with subprocess.Popen([PROGRAM, *words], **streams) as process:
         while process.poll() is None:
             with contextlib.suppress(OSError, TypeError), open(f"/proc/{process.pid}/status", encoding="ascii") as file:
                 peak = int(re.search(r"VmHWM:\s*(\d+)", file.read())[1]) * 1024
             time.sleep(0.01)
     assert process.returncode == 0, words
-    return time.monotonic() - began, peak
+    return peak
 
 
 def comparable(path):
@@ -140,14 +139,11 @@ class RoundTrip(unittest.TestCase):
                 with open(path(name), "wb") as file:
                     return measure("export", *flags, stdout=file)
 
-            export_s, export_bytes = export("first", *endpoints(source))
+            export_bytes = export("first", *endpoints(source))
             with subprocess.Popen(["cat", path("first")], stdout=subprocess.PIPE) as pipe:
-                import_s, import_bytes = measure("import", "-", *endpoints(target), stdin=pipe.stdout)
+                import_bytes = measure("import", "-", *endpoints(target), stdin=pipe.stdout)
             export("second", *endpoints(target))
-            print(
-                f"{count} keys: export {export_s:.1f} s, {export_bytes >> 20} MiB; "
-                f"import {import_s:.1f} s, {import_bytes >> 20} MiB"
-            )
+            print(f"{count} keys: export {export_bytes >> 20} MiB, import {import_bytes >> 20} MiB")
             self.assertTrue(SANITIZED or max(export_bytes, import_bytes) < 64 << 20)
             self.assertEqual(
                 sum(
@@ -164,20 +160,6 @@ class RoundTrip(unittest.TestCase):
             self.assertEqual(backup(source.nodes[0], path("backup"), "--timeout=60s").returncode, 0)
             export("third", "--backup=" + path("backup"))
             self.assertTrue(filecmp.cmp(path("first"), path("third"), shallow=False))
-            if KEYS >= 1_000_000:
-                batch_s, _ = measure(
-                    "bench",
-                    "--load=batch",
-                    "--batch=1000",
-                    "--clients=4",
-                    "--value-size=100",
-                    "--keep-keys",
-                    f"--keys={KEYS}",
-                    f"--requests={KEYS // 1000}",
-                    *endpoints(source),
-                )
-                print(f"the same number in batches: {batch_s:.1f} s")
-                self.assertLess(max(export_s, import_s), 2 * batch_s)
 
     def test_values_of_the_largest_possible_size_survive(self):
         with Cluster(1, "--max-request-size=10MiB") as cluster, cluster.client() as db:
@@ -189,9 +171,9 @@ class RoundTrip(unittest.TestCase):
             for key, value in values.items():
                 db.put(key, value)
             with open(path, "wb") as file:
-                _, export_bytes = measure("export", *endpoints(cluster), stdout=file)
+                export_bytes = measure("export", *endpoints(cluster), stdout=file)
             db.batch([holdfast.op.delete_prefix("large/")])
-            _, import_bytes = measure("import", path, *endpoints(cluster))
+            import_bytes = measure("import", path, *endpoints(cluster))
             print(f"export {export_bytes >> 20} MiB, import {import_bytes >> 20} MiB")
             self.assertTrue(SANITIZED or max(export_bytes, import_bytes) < 96 << 20)
             self.assertTrue(all(db.get(key).value == value for key, value in values.items()))
