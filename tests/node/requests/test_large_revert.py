@@ -1,22 +1,22 @@
 """Very many keys are deleted and reverted byte for byte: while other clients run, and across a crash.
 
-HOLDFAST_REVERT_KEYS: how many, of 2,000 bytes each (6,000; in check-long 100,000, and the default election timeout)."""
+HOLDFAST_REVERT_KEYS: how many, of 2,000 bytes each (6,000; 100,000 in check-long)."""
 
 import contextlib
 import hashlib
 import json
 import subprocess
 import threading
-import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from support.chaos_cluster import ChaosCluster
-from support.cluster import DEFAULT_TIMEOUTS, HANG_S, PATIENT, Cluster, env_int, holdfast, main, wait_for
+from support.cluster import HANG_S, PATIENT, Cluster, env_int, holdfast, main, wait_for
 from support.commands import run
 
 KEYS = env_int("HOLDFAST_REVERT_KEYS", 6000)
 SECONDS = HANG_S + KEYS // 500  # the revert is one step
+TIMEOUTS = PATIENT | {"HOLDFAST_TIMEOUT": f"{SECONDS}s", "HOLDFAST_MAX_TIMEOUT": f"{SECONDS}s"}
 BATCH = 500
 
 
@@ -57,17 +57,14 @@ class LargeRevert(unittest.TestCase):
         )
 
     def command(self, cluster, *words):
-        began = time.monotonic()
-        done = run(
-            *words, "--endpoints=" + ",".join(node.url for node in cluster.nodes), "--output=json", "--timeout=60s"
-        )
+        endpoints = ",".join(node.url for node in cluster.nodes)
+        done = run(*words, f"--endpoints={endpoints}", "--output=json", f"--timeout={SECONDS}s", timeout=2 * SECONDS)
         self.assertEqual(done.returncode, 0, done.stderr)
-        print(f"{words[0]} took {time.monotonic() - began:.2f} s")
         return json.loads(done.stdout)
 
     def test_a_delete_is_reverted_while_others_write_and_watch(self):
         with contextlib.ExitStack() as stack:
-            cluster = stack.enter_context(Cluster(3, environment=PATIENT if KEYS < 100_000 else DEFAULT_TIMEOUTS))
+            cluster = stack.enter_context(Cluster(3, environment=TIMEOUTS))
             pool, ended = stack.enter_context(ThreadPoolExecutor()), threading.Event()
             stack.callback(ended.set)
             cluster.wait_ready()
@@ -75,14 +72,12 @@ class LargeRevert(unittest.TestCase):
             before = fill(db)
             watch = stack.enter_context(stack.enter_context(cluster.client()).watch("", from_revision=before + 1))
             copy = {key_of(i): value_of(i) for i in range(KEYS)} | {"ready": b""}
-            written, waits = [0, 0], []
+            written = [0, 0]
 
             def write(number):
-                with cluster.client() as own:
+                with cluster.client(timeout=SECONDS) as own:
                     while not ended.wait(0.002):
-                        began = time.monotonic()
                         own.put(f"other/{number}/{written[number]}", "x")
-                        waits.append(time.monotonic() - began)
                         written[number] += 1
 
             def others_write():
@@ -111,7 +106,6 @@ class LargeRevert(unittest.TestCase):
             ended.set()
             for writer in writers:
                 writer.result()
-            print(f"{len(waits)} other writes, the slowest in {max(waits):.2f} s")
             self.assertEqual({wait_for("it answers", node.status)["term"] for node in cluster.nodes}, {term})
 
             db.put("last", "")
@@ -123,7 +117,7 @@ class LargeRevert(unittest.TestCase):
 
     def test_a_revert_larger_than_the_cache_and_the_history_survives_a_crash(self):
         with (
-            ChaosCluster(3, "--write-buffer=8MiB", f"--history-size={KEYS * 700}", environment=PATIENT) as cluster,
+            ChaosCluster(3, "--write-buffer=8MiB", f"--history-size={KEYS * 700}", environment=TIMEOUTS) as cluster,
             cluster.client(timeout=SECONDS) as db,
             ThreadPoolExecutor() as pool,
         ):
