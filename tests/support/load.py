@@ -12,9 +12,10 @@ class Writer(threading.Thread):
 
     `acknowledged` writes must stay readable, `refused` (not_applied) ones must never appear, `unknown` ones may."""
 
-    def __init__(self, cluster, name, pause=0.0):
+    def __init__(self, cluster, name, pause=0.0, nodes=None):
         super().__init__(daemon=True)
         self.cluster, self.name_of_writer, self.pause = cluster, name, pause
+        self.nodes = nodes
         self.acknowledged, self.refused, self.unknown = [], [], []
         self.problems = []
         self.stopping = threading.Event()
@@ -28,7 +29,8 @@ class Writer(threading.Thread):
     def run(self):
         connections, i = {}, 0
         while not self.stopping.is_set():
-            node = self.cluster.nodes[i % len(self.cluster.nodes)]
+            nodes = self.nodes or self.cluster.nodes
+            node = nodes[i % len(nodes)]
             try:
                 if node not in connections:
                     connections[node] = node.connect()
@@ -68,11 +70,11 @@ class Writer(threading.Thread):
 
 
 class Load:
-    """A context manager that runs several writers."""
+    """A context manager that runs several writers, through all nodes of the cluster or only through `nodes`."""
 
-    def __init__(self, cluster, writers=4, pause=0.0):
+    def __init__(self, cluster, writers=4, pause=0.0, nodes=None):
         self.cluster = cluster
-        self.writers = [Writer(cluster, f"w{n}", pause) for n in range(writers)]
+        self.writers = [Writer(cluster, f"w{n}", pause, nodes) for n in range(writers)]
 
     def __enter__(self):
         for writer in self.writers:

@@ -5,7 +5,7 @@ time out, all of it rightly.
 
     setUpModule = ram_disk.use_in_module
 
-With HOLDFAST_STRICT (check-long), or without enough shared memory, the files stay on the disk."""
+Without enough shared memory, the files stay on the disk."""
 
 import contextlib
 import os
@@ -21,7 +21,7 @@ FREE_MIN = 4 << 30
 def environment():
     """The variables that make a program create its temporary files there."""
     usable = os.access(FOLDER, os.W_OK) and shutil.disk_usage(FOLDER).free >= FREE_MIN
-    return {"TMPDIR": FOLDER} if usable and "HOLDFAST_STRICT" not in os.environ else {}
+    return {"TMPDIR": FOLDER} if usable else {}
 
 
 @contextlib.contextmanager

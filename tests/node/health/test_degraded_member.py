@@ -1,7 +1,5 @@
 #!/usr/bin/env python3
-"""A member with a bad disk, network or clock is reported as degraded, and gives up leadership.
-
-HOLDFAST_STRICT=1 adds the disk, which needs a machine whose own disk is not overloaded."""
+"""A member with a bad disk, network or clock is reported as degraded, and gives up leadership."""
 
 import re
 import subprocess
@@ -9,7 +7,7 @@ import unittest
 
 from support import disk_faults, ram_disk
 from support.chaos_cluster import ChaosCluster
-from support.cluster import PROGRAM, env_int, main, metrics, series, wait_for
+from support.cluster import PROGRAM, main, metrics, series, wait_for
 from support.load import Load
 
 setUpModule = ram_disk.use_in_module
@@ -66,7 +64,7 @@ class Degradation(unittest.TestCase):
         took_ms = self.degrade("network", "network_slow", set_fault, r"takes ([1-9]\d*) ms")
         self.assertGreater(took_ms, 300)
 
-    @unittest.skipUnless(env_int("HOLDFAST_STRICT", 0), "part of make check-long")
+    @unittest.skipUnless(ram_disk.environment(), "a shared disk may make the other nodes slow, too")
     def test_a_leader_with_a_slow_disk_transfers_leadership(self):
         def set_fault(_, node, bad):
             node.faults.set(disk_faults.SYNC_DELAY_MS, 90 * bad)

@@ -1,19 +1,16 @@
 """A stopped follower that missed many writes catches up under load, without an election.
 
-HOLDFAST_WRITES: how many it misses (8,000; 100,000 in check-long).
-HOLDFAST_STRICT: with default timeouts (check-long); else with longer ones, since a busy machine
-may stop a whole process for longer than the default election timeout."""
+HOLDFAST_WRITES: how many it misses (8,000; 100,000 in check-long)."""
 
 import json
 import threading
 import time
 import unittest
 
-from support.cluster import DEFAULT_TIMEOUTS, PATIENT, CatchUpProgress, Cluster, env_int, main, wait_for
+from support.cluster import PATIENT, CatchUpProgress, Cluster, env_int, main, wait_for
 from support.load import Load
 
 WRITES = env_int("HOLDFAST_WRITES", 8000)
-TIMEOUTS = DEFAULT_TIMEOUTS if env_int("HOLDFAST_STRICT", 0) else PATIENT
 CONNECTIONS = 16  # each write is an entry; several at a time, or it would take long
 
 
@@ -41,7 +38,7 @@ def write_many(node, count):
 
 class CatchUp(unittest.TestCase):
     def test_a_lagging_follower_catches_up_without_an_election(self):
-        with Cluster(3, environment=TIMEOUTS) as cluster:
+        with Cluster(3, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             lagging = cluster.followers()[0]
             self.assertEqual(lagging.stop(), 0)

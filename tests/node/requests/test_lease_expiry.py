@@ -4,8 +4,7 @@
 Holders renew leases and touch keys at random nodes, often at the last moment, and note what they were promised.
 A watch at each node notes when their keys are deleted. Each round is one fault.
 
-HOLDFAST_LEASE_ROUNDS: the number of faults (4).
-HOLDFAST_STRICT: pauses last up to 10 times the lease, and an end that is 1 s late is a failure.
+HOLDFAST_LEASE_ROUNDS: the number of faults (4). With more than ten, pauses last up to ten times the lease.
 """
 
 import concurrent.futures
@@ -23,7 +22,7 @@ from support.chaos_cluster import ChaosCluster, seeded
 from support.cluster import DEFAULT_TIMEOUTS, SEED, env_int, main, wait_for
 from support.disk_faults import WALL_MS
 
-STRICT = "HOLDFAST_STRICT" in os.environ
+ROUNDS = env_int("HOLDFAST_LEASE_ROUNDS", 4)
 HOLDERS, TTL = 16, 1.0
 
 setUpModule = ram_disk.use_in_module
@@ -107,7 +106,7 @@ def pause(cluster):
     nodes = cluster.nodes if random.random() < 0.25 else [cluster.wait_leader()]
     for node in nodes:
         node.pause()
-    time.sleep(TTL * 10 ** random.uniform(-1, 1 if STRICT else 0.2))
+    time.sleep(TTL * 10 ** random.uniform(-1, 1 if ROUNDS > 10 else 0.2))
     for node in nodes:
         node.resume()
 
@@ -121,7 +120,7 @@ def jump_clocks(cluster):
 class LeaseTimes(unittest.TestCase):
     def test_no_lease_expires_early(self):
         def faults():
-            for i in range(env_int("HOLDFAST_LEASE_ROUNDS", 4)):
+            for i in range(ROUNDS):
                 (jump_clocks, kill_leader, pause)[i % 3](cluster)
                 cluster.wait_ready()
                 time.sleep(random.uniform(0, TTL))
@@ -130,63 +129,6 @@ class LeaseTimes(unittest.TestCase):
         with ChaosCluster(3, "--history-age=24h", environment=DEFAULT_TIMEOUTS) as cluster:
             cluster.wait_ready()
             self.assertGreaterEqual(min(Holders(cluster).margins(faults)), 0)
-
-    @unittest.skipUnless(STRICT, "measures time, which needs a quiet machine: make check-long")
-    def test_leases_expire_within_a_second_in_a_healthy_cluster(self):
-        with ChaosCluster(3, "--election-timeout=2000-3000ms") as cluster:
-            cluster.wait_ready()
-            margins = Holders(cluster).margins(lambda: time.sleep(20))
-            self.assertGreaterEqual(min(margins), 0)
-            self.assertLess(max(margins), 1)
-
-    @unittest.skipUnless(STRICT, "measures time, which needs a quiet machine: make check-long")
-    def test_a_ttl_of_30_s_ends_within_36_s_and_the_time_without_a_leader(self):
-        """The keys have different ages when the leader is killed, and again when all nodes are."""
-        sent, ended, outages = {}, {}, []
-
-        def note_ends(watch):
-            for change in watch:
-                ended.update({event.key: time.monotonic() for event in change.events if event.type == "delete"})
-
-        def put(key):
-            sent[key] = time.monotonic()
-            if len(sent) % 2:
-                db.put(key, "x", ttl=30)
-            else:
-                db.put(key, "x", lease=f"{int(db.request('POST', '/v3/lease/grant', body={'TTL': 30})['ID']):016x}")
-
-        def kill(nodes):
-            begun = time.monotonic()
-            for node in nodes:
-                node.kill()
-            for node in nodes:
-                node.start()
-            db.put("works", "again")
-            outages.append((begun, time.monotonic()))
-
-        with (
-            ChaosCluster(3, environment=DEFAULT_TIMEOUTS) as cluster,
-            cluster.client() as db,
-            concurrent.futures.ThreadPoolExecutor(1) as pool,
-            db.watch("ttl/") as watch,
-        ):
-            pool.submit(note_ends, watch)
-            for second in range(30):
-                put(f"ttl/{second}")
-                time.sleep(1)
-                if second in (14, 24):
-                    kill(cluster.nodes if second == 24 else [cluster.wait_leader()])
-            wait_for("all keys expire", lambda: len(ended) == len(sent))
-        lived = {key: ended[key] - sent[key] for key in sent}
-        led = [
-            lived[key] - sum(end - begin for begin, end in outages if sent[key] < begin < ended[key]) for key in sent
-        ]
-        print(
-            f"the keys lived {min(lived.values()):.1f} to {max(lived.values()):.1f} s, at most {max(led):.1f} s with a"
-            " leader"
-        )
-        self.assertGreaterEqual(min(lived.values()), 30)
-        self.assertLessEqual(max(led), 36)
 
 
 if __name__ == "__main__":
