@@ -224,6 +224,31 @@ LOOP_TEST(the_nodes_take_turns, 0, 3)
     cluster_free(cluster);
 }
 
+/* A waiter that only reads is never forwarded, so it cannot get its node a turn.  The follower
+ * sees the first job, but its read comes too late. */
+TEST(a_waiter_that_only_reads_does_not_starve_the_writes_behind_it)
+{
+    struct request own[2], reader, writer;
+    const struct kv_op has_job = { KV_GUARD,    SCOPE_PREFIX,           slice_text("q/"),
+                                   .number = 0, .aspect = ASPECT_COUNT, .relation = RELATION_GT };
+    start_with((struct cluster_options){ .seed = 25, .keeps_order = true });
+    submit(&reader, follower, if_then(has_job, on_key(KV_GET, "x")), LONG_MS);
+    submit(&writer, follower, if_then(has_job, POP), LONG_MS);
+    for (uint32_t i = 0; i < 2; i++)
+        submit(&own[i], leader, if_then(has_job, POP), LONG_MS);
+    write_and_settle(BATCH(on_key(KV_SET, "x")));
+    cluster_run(cluster, 2000);
+    cluster_link(cluster, follower, leader, false);
+    write_and_settle(BATCH(APPEND));
+    cluster_link(cluster, follower, leader, true);
+    cluster_run(cluster, 2000);
+    ck_assert(own[0].done && !reader.done && !writer.done);
+    write_and_settle(BATCH(APPEND));
+    ck_assert_msg(writer.done, "the follower got no turn");
+    ck_assert(reader.done && reader.result.revision < writer.result.revision);
+    cluster_free(cluster);
+}
+
 /* In the second case the follower hangs, and in the first only its waiter is gone. */
 LOOP_TEST(a_follower_that_misses_its_turn_delays_the_others_only_once, 0, 2)
 {

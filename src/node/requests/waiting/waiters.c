@@ -100,6 +100,7 @@ struct waiter {
     struct slice idempotency_key;
     uint64_t auth_epoch; /* The value of waiters.auth_epoch when the permissions were checked. */
     bool has_attempted;
+    bool is_readonly; /* Its attempts are reads on this node.  Set when it is admitted. */
 };
 TAILQ_HEAD(waiter_list, waiter);
 
@@ -113,6 +114,7 @@ struct wait_queue {
     RB_HEAD(place_tree, waiter) waiters;
     /* How many of `waiters` are writes that followers have forwarded to this leader. */
     uint32_t n_forwarded;
+    uint32_t n_writers;    /* How many of `waiters` are not `is_readonly`. */
     uint32_t n_attempting; /* How many of `waiters` are submitted and have not completed yet. */
     /* How many writes of the current round have completed. */
     uint32_t n_completed;
@@ -287,6 +289,7 @@ static void join_queue(struct waiter *waiter, struct wait_queue *queue)
     waiter->queue = queue;
     RB_INSERT(place_tree, &queue->waiters, waiter);
     queue->n_forwarded += is_forwarded(waiter);
+    queue->n_writers += !waiter->is_readonly;
     make_due(queue);
 }
 
@@ -298,6 +301,7 @@ static void leave_queue(struct waiter *waiter)
     waiter->queue = NULL;
     RB_REMOVE(place_tree, &queue->waiters, waiter);
     queue->n_forwarded -= is_forwarded(waiter);
+    queue->n_writers -= !waiter->is_readonly;
     make_due(queue);
 }
 
@@ -350,11 +354,13 @@ static bool may_attempt(const struct waiters *all)
     return all->in_flight_bytes < memory_budget(IN_FLIGHT_BYTES_MAX);
 }
 
-/* Updates `queue` when an attempt to execute one of its writes, `op`, has ended.  `lost_race` means
+/* Updates `queue` when an attempt to execute the write of `waiter` has ended.  `lost_race` means
  * that the condition was false again when the write ran, for example because another client took
  * the key first. */
-static void queue_on_attempt_done(struct wait_queue *queue, const struct op *op, bool lost_race)
+static void queue_on_attempt_done(struct wait_queue *queue, const struct waiter *waiter,
+                                  bool lost_race)
 {
+    const struct op *op = waiter->op;
     queue->n_attempting--;
     if (op->write.result != NULL)
         queue->min_revision = max_u64(queue->min_revision, op->write.result->revision);
@@ -362,8 +368,12 @@ static void queue_on_attempt_done(struct wait_queue *queue, const struct op *op,
         wait_monitor_set_not_ready(&queue->monitor, op->write.result);
     else
         queue->n_completed++;
-    /* A node that has been served has left the leader's line. */
-    queue->ask_ms = lost_race ? node_now(queue->monitor.node) + ASK_FOR_TURN_MS : 0;
+    /* A node that has been served has left the leader's line.  A refused write has joined the
+     * line, but a read has not. */
+    if (!lost_race)
+        queue->ask_ms = 0;
+    else if (!waiter->is_readonly)
+        queue->ask_ms = node_now(queue->monitor.node) + ASK_FOR_TURN_MS;
     make_due(queue);
 }
 
@@ -376,7 +386,7 @@ static void on_attempt_done(struct op *op)
     node->waiters->in_flight_bytes -= waiter->charged_bytes;
     node_wake(node);
     if (waiter->queue != NULL)
-        queue_on_attempt_done(waiter->queue, op, lost_race);
+        queue_on_attempt_done(waiter->queue, waiter, lost_race);
     if (!lost_race || is_forwarded(waiter)) {
         finish(waiter, op->err);
         return;
@@ -517,9 +527,18 @@ static void refuse_forwarded(struct node *node, struct wait_queue *queue)
  * condition seems false.  The leader refuses the write, and gives this node a later turn. */
 static bool should_ask_for_turn(struct node *node, struct wait_queue *queue)
 {
-    const struct blob *command = RB_MIN(place_tree, &queue->waiters)->op->write.command;
     return node->role != RAFT_LEADER && node->leader != 0 && node_now(node) >= queue->ask_ms &&
-           queue->n_forwarded == 0 && !command_is_readonly(blob_slice(command));
+           queue->n_forwarded == 0 && queue->n_writers > 0;
+}
+
+/* Skips the waiters that only read, because their attempts never reach the leader's queue. */
+static void ask_for_turn(struct wait_queue *queue)
+{
+    struct waiter *waiter = RB_MIN(place_tree, &queue->waiters);
+    while (waiter->is_readonly)
+        waiter = RB_NEXT(place_tree, &queue->waiters, waiter);
+    wait_monitor_forget(&queue->monitor);
+    attempt(waiter);
 }
 
 static void step_queue(struct node *node, struct wait_queue *queue)
@@ -552,8 +571,8 @@ static void step_queue(struct node *node, struct wait_queue *queue)
         queue->n_completed = 0;
         stop_holding(node->waiters, queue);
         refuse_forwarded(node, queue);
-        if (!RB_EMPTY(&queue->waiters) && should_ask_for_turn(node, queue))
-            begin_round(node, queue);
+        if (should_ask_for_turn(node, queue))
+            ask_for_turn(queue);
         else if (!RB_EMPTY(&queue->waiters))
             wait_monitor_watch(monitor);
     } else {
@@ -637,6 +656,7 @@ static void admit(struct node *node, struct waiter *waiter)
         attempt(waiter);
         return;
     }
+    waiter->is_readonly = command_is_readonly(blob_slice(waiter->op->write.command));
     waiter->token = command.as;
     waiter->idempotency_key = command.idempotency.key;
     waiter->auth_epoch = node->waiters->auth_epoch;
