@@ -41,6 +41,16 @@ static void accept(raft_id from, raft_incarnation incarnation, raft_index match)
     fixture_recv(&f, msg, NO_TERMS);
 }
 
+static void answer_heartbeat(raft_id from, raft_incarnation incarnation, uint64_t round)
+{
+    struct raft_msg msg = {
+        .type = RAFT_HEARTBEAT_REPLY, .from = from, .incarnation = incarnation, .term = f.u.term
+    };
+    msg.heartbeat_reply.round = round;
+    msg.heartbeat_reply.promise_ms = 100;
+    fixture_recv(&f, msg, NO_TERMS);
+}
+
 /* Leads a cluster of three whose first entry is durable here. */
 static void lead(void)
 {
@@ -92,13 +102,103 @@ TEST(replies_from_a_recreated_data_directory_are_ignored)
     fixture_fini(&f);
 }
 
-TEST(a_server_that_lost_its_disk_never_campaigns)
+TEST(a_refusal_from_another_data_directory_changes_no_progress)
+{
+    lead();
+    accept(2, INCARNATION + 2, 1);
+    struct raft_msg refusal = {
+        .type = RAFT_APPEND_REPLY, .from = 2, .incarnation = OTHER + 2, .term = f.u.term
+    };
+    refusal.append_reply.match = 1;
+    fixture_recv(&f, refusal, NO_TERMS);
+    ck_assert_uint_eq(fixture_progress(&f, 2).match, 1);
+    ck_assert_uint_eq(f.u.n_msgs, 0);
+    fixture_fini(&f);
+}
+
+/* The lost disk may have held a vote for a newer leader. */
+TEST(a_heartbeat_reply_from_another_data_directory_confirms_no_read)
+{
+    lead();
+    accept(2, INCARNATION + 2, 1);
+    fixture_read(&f, 7);
+    uint64_t round = fixture_sent(&f, RAFT_HEARTBEAT, 3)->heartbeat.round;
+    answer_heartbeat(3, OTHER + 3, round);
+    ck_assert_uint_eq(f.u.n_reads, 0);
+    answer_heartbeat(3, INCARNATION + 3, round);
+    ck_assert(f.u.n_reads == 1 && f.u.reads[0].ok);
+    fixture_fini(&f);
+}
+
+TEST(a_heartbeat_reply_from_another_data_directory_gives_no_lease_and_is_no_contact)
+{
+    lead();
+    accept(2, INCARNATION + 2, 1);
+    fixture_tick(&f, 10);
+    uint64_t round = fixture_sent(&f, RAFT_HEARTBEAT, 3)->heartbeat.round;
+    answer_heartbeat(3, OTHER + 3, round);
+    ck_assert_uint_eq(raft_lease(f.raft), 0);
+    ck_assert_uint_lt(raft_quorum_contact(f.raft, f.now), f.now);
+    answer_heartbeat(3, INCARNATION + 3, round);
+    ck_assert_uint_gt(raft_lease(f.raft), f.now);
+    ck_assert_uint_eq(raft_quorum_contact(f.raft, f.now), f.now);
+    fixture_fini(&f);
+}
+
+TEST(a_higher_term_in_a_reply_from_another_data_directory_deposes_no_leader)
+{
+    const enum raft_msg_type types[] = { RAFT_VOTE_REPLY, RAFT_APPEND_REPLY, RAFT_HEARTBEAT_REPLY };
+    for (size_t i = 0; i < sizeof types / sizeof *types; i++) {
+        lead();
+        struct raft_msg msg = { .type = types[i], .from = 2, .incarnation = OTHER + 2, .term = 5 };
+        fixture_recv(&f, msg, NO_TERMS);
+        ck_assert_int_eq(f.u.role, RAFT_LEADER);
+        msg.incarnation = INCARNATION + 2;
+        fixture_recv(&f, msg, NO_TERMS);
+        ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+        fixture_fini(&f);
+    }
+}
+
+/* Starts a member of a cluster whose log records the incarnations. */
+static void restart(raft_incarnation own, bool pre_vote)
 {
     fixture_init(&f, 3, 0);
     for (uint32_t i = 0; i < 3; i++)
         f.members.at[i].incarnation = INCARNATION + i + 1;
-    f.config.incarnation = OTHER + FIXTURE_SELF;
+    f.config.incarnation = own;
+    f.config.pre_vote = pre_vote;
     fixture_boot(&f, 1, 0, 1, TERMS(1));
+}
+
+TEST(votes_and_pre_votes_count_only_between_the_recorded_data_directories)
+{
+    restart(INCARNATION + FIXTURE_SELF, true);
+    fixture_tick(&f, 500);
+    struct raft_msg pre_vote = {
+        .type = RAFT_VOTE_REPLY, .from = 2, .incarnation = OTHER + 2, .term = 2
+    };
+    pre_vote.vote_reply.pre = pre_vote.vote_reply.granted = true;
+    pre_vote.vote_reply.candidate = f.config.incarnation;
+    fixture_recv(&f, pre_vote, NO_TERMS);
+    ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE);
+    pre_vote.incarnation = INCARNATION + 2;
+    pre_vote.vote_reply.candidate = OTHER + FIXTURE_SELF;
+    fixture_recv(&f, pre_vote, NO_TERMS);
+    ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE);
+    pre_vote.vote_reply.candidate = f.config.incarnation;
+    fixture_recv(&f, pre_vote, NO_TERMS);
+    fixture_persist(&f);
+    grant(2, OTHER + 2);
+    ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
+    grant(2, INCARNATION + 2);
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    fixture_fini(&f);
+}
+
+TEST(a_server_that_lost_its_disk_never_campaigns)
+{
+    restart(OTHER + FIXTURE_SELF, false);
     fixture_tick(&f, 500);
     ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
     ck_assert_uint_eq(f.u.n_msgs, 0);
