@@ -43,6 +43,7 @@ static void boot_at(struct fixture *f, struct raft_boot boot, struct terms log)
     boot.configs = f->configs;
     boot.n_configs = f->n_configs;
     boot.mark = f->mark;
+    boot.stateless = f->stateless;
     boot.runs = runs;
     boot.n_runs = n_runs;
     f->config.trace = on_trace;

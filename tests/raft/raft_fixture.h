@@ -19,6 +19,7 @@ struct fixture {
     const struct raft_config_at *configs; /* of the log; set before fixture_boot */
     uint32_t n_configs;
     struct raft_position mark; /* of a witness; likewise */
+    bool stateless;            /* likewise */
     raft_msec now;
     enum raft_status status;            /* of the last step */
     struct raft_update u;               /* of the last step */

@@ -326,6 +326,28 @@ TEST(an_append_does_not_lower_the_term_of_the_last_compacted_entry)
     fixture_fini(&f);
 }
 
+TEST(a_later_term_before_the_last_compacted_entry_is_a_contradiction)
+{
+    fixture_init(&f, 3, 0);
+    fixture_boot_compacted(&f, 6, 10, 5, 10, NO_TERMS);
+    fixture_heartbeat(&f, 2, 6, 8, 6, 1);
+    ck_assert_uint_eq(f.u.what, RAFT_CONTRADICTED);
+    fixture_heartbeat(&f, 2, 6, 8, 4, 2);
+    ck_assert_ptr_nonnull(fixture_sent(&f, RAFT_HEARTBEAT_REPLY, 2));
+    fixture_fini(&f);
+}
+
+TEST(a_stateless_server_installs_a_snapshot_at_its_base_only_with_the_same_term)
+{
+    fixture_init(&f, 3, 0);
+    f.stateless = true;
+    fixture_boot_compacted(&f, 6, 10, 5, 10, NO_TERMS);
+    ck_assert_int_eq(fixture_installed(&f, 9, 5), RAFT_INVALID);
+    ck_assert_int_eq(fixture_installed(&f, 10, 4), RAFT_INVALID);
+    ck_assert_int_eq(fixture_installed(&f, 10, 5), RAFT_OK);
+    fixture_fini(&f);
+}
+
 /* A correct leader appends one when the one before is committed, so only the last can be erased. */
 TEST(an_unbounded_series_of_configurations_causes_no_crash)
 {

@@ -354,6 +354,18 @@ TEST(of_crossing_pre_votes_the_lower_id_wins_for_one_round_trip)
     fixture_fini(&f);
 }
 
+TEST(a_log_of_the_same_length_with_a_later_term_is_no_tie)
+{
+    setup(3, 2, 0, TERMS(1));
+    measure(300, 0);
+    fixture_tick(&f, 1200);
+    fixture_pre_vote(&f, 2, 3, 1, 1);
+    ck_assert(!SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
+    fixture_pre_vote(&f, 3, 3, 1, 2);
+    ck_assert(SENT(RAFT_VOTE_REPLY, 3)->vote_reply.granted);
+    fixture_fini(&f);
+}
+
 TEST(a_candidate_does_not_queue_elections_behind_a_slow_disk)
 {
     fixture_init(&f, 1, 0);

@@ -90,6 +90,25 @@ TEST(rule_2_the_mark_never_falls)
     fixture_fini(&f);
 }
 
+/* A new leader has replaced the entries after index 4, which were never committed. */
+TEST(rule_2_a_mark_of_a_later_term_is_higher_even_with_a_lower_index)
+{
+    start_witness((struct raft_position){ 9, 2 });
+    receive_mark(3, 5);
+    ck_assert(f.u.what & RAFT_SAVE_MARK);
+    ck_assert(!votes_for(9, 2));
+    ck_assert(votes_for(5, 3));
+    fixture_fini(&f);
+}
+
+TEST(rule_2_a_mark_of_an_earlier_term_is_lower_even_with_a_higher_index)
+{
+    start_witness((struct raft_position){ 5, 2 });
+    fixture_heartbeat(&f, 2, 3, 9, 1, 1);
+    ck_assert(!votes_for(9, 1));
+    fixture_fini(&f);
+}
+
 TEST(rule_2_it_keeps_its_promise_like_any_follower)
 {
     start_witness((struct raft_position){ 0 });
@@ -224,6 +243,21 @@ TEST(rule_5_without_a_leader_it_stores_its_mark_when_due_or_when_it_refuses)
     fixture_pre_vote(&f, 3, 3, 9, 2);
     ck_assert_uint_eq(f.u.ticket, 0);
     fixture_pre_vote(&f, 3, 3, 8, 2);
+    ck_assert(f.u.what & RAFT_SAVE_MARK);
+    fixture_fini(&f);
+}
+
+/* In the first case the save is due.  In the second, only the new mark refuses a candidate. */
+LOOP_TEST(rule_5_it_stores_a_mark_of_a_later_term_even_with_a_lower_index, 0, 2)
+{
+    start_witness((struct raft_position){ 0 });
+    receive_mark(2, 9);
+    fixture_heartbeat(&f, 2, 4, 5, 4, 1);
+    ck_assert(!(f.u.what & RAFT_SAVE_MARK));
+    if (_i == 0)
+        fixture_tick(&f, RAFT_MARK_SAVE_MS);
+    else
+        fixture_pre_vote(&f, 3, 5, 7, 3);
     ck_assert(f.u.what & RAFT_SAVE_MARK);
     fixture_fini(&f);
 }
