@@ -5,10 +5,10 @@
  * real_network.c carries bodies; real_client.c asks and writes the history; real_invariants.c
  * checks the invariants against the oracle (global state that only the simulator knows);
  * real_auth.c checks permissions against a model; real_leases.c keeps leases; real_watches.c
- * watches; real_retries.c repeats writes; real_leader_change.c writes through a
- * failover; real_programs.c and real_store.c compare the store with a
- * model; real_space.c fills the disks; real_split.c founds a second cluster; real_versions.c mixes
- * two releases; real_run.c injects faults. */
+ * watches; real_retries.c repeats writes; real_waiters.c sends writes that wait;
+ * real_leader_change.c writes through a failover; real_programs.c and real_store.c compare the
+ * store with a model; real_space.c fills the disks; real_split.c founds a second cluster;
+ * real_versions.c mixes two releases; real_run.c injects faults. */
 #ifndef SIM_REAL_REAL_H
 #define SIM_REAL_REAL_H
 
@@ -122,6 +122,7 @@ struct real_options {
     bool small_disks; /* a client and another program fill them */
     bool leases;      /* clients keep leases */
     bool watches;     /* clients watch */
+    bool waiters;     /* clients send writes that wait */
     bool txns; /* some writes are transactions or additions, and the first key is a counter */
 };
 
@@ -252,6 +253,19 @@ enum real_counter {
     REAL_REPLAYED,
     REAL_RESENT,
     REAL_LOCKS_TAKEN,
+    REAL_WAITS_SERVED,
+    REAL_WAITS_FORWARDED,
+    REAL_WAITS_ACROSS_TERMS,
+    REAL_WAITS_ACROSS_INSTALLS,
+    REAL_WAITS_IN_ORDER,
+    REAL_WAITS_LOST_RACES,
+    REAL_WAITS_TIMED_OUT,
+    REAL_WAITS_POLLED,
+    REAL_WAITS_CANCELLED,
+    REAL_WAITS_FAILED,
+    REAL_WAITS_UNKNOWN,
+    REAL_WAITS_REPLAYED,
+    REAL_WAITS_TURNS,
     REAL_SLOW_MACHINES,
     REAL_RECOVERIES,
     REAL_RESTORES,
@@ -377,6 +391,7 @@ enum real_event {
     REAL_LEASE,
     REAL_WATCH,
     REAL_RETRY,
+    REAL_WAITER,
     REAL_SPACE,
     REAL_VERSIONS
 };
@@ -567,6 +582,20 @@ void real_space_turn(struct real_world *w, uint32_t i);
 /* ---- real_retries.c */
 void real_retries_begin(struct real_world *w);
 void real_retries_next(struct real_world *w);
+
+/* ---- real_waiters.c */
+void real_waiters_begin(struct real_world *w);
+void real_waiters_next(struct real_world *w);
+/* Call after real_store_committed. */
+void real_waiters_committed(struct real_world *w, const struct record *record);
+void real_waiters_turn(struct real_world *w, const struct real_node *m);
+/* Runs until the only open requests are waiters whose condition is false. */
+void real_must_wake_waiters(struct real_world *w, uint64_t patience_us);
+/* Serves a waiter at each node, and then cancels all others. */
+void real_must_serve_all_nodes(struct real_world *w, uint64_t patience_us);
+/* The queue in `sm` must have exactly the jobs that were appended and not taken. */
+void real_check_jobs(struct real_world *w, struct statemachine *sm);
+void real_waiters_end(void);
 
 /* ---- real_watches.c */
 void real_watches_begin(struct real_world *w);

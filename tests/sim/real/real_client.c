@@ -542,6 +542,7 @@ void real_clients_read_all(struct real_world *w)
         i++;
     struct statemachine *sm = w->node[i].node->sm;
     real_check_written_once(w, sm);
+    real_check_jobs(w, sm);
     for (uint32_t key = 0; key < w->options.keys; key++) {
         char text[32] = "";
         struct linear_step step = { .kind = LINEAR_GET,

@@ -424,6 +424,7 @@ void real_crash(struct real_world *w, uint32_t i, size_t kept_log, size_t kept_s
     w->coverage[REAL_FLUSHES] += stats.flushes;
     w->coverage[REAL_DIGESTS_AGREED] += stats.digests_agreed;
     w->coverage[REAL_FORWARDS] += stats.forwarded_out;
+    w->coverage[REAL_WAITS_LOST_RACES] += stats.wait_attempts_lost;
     real_snapshot_count(w, &stats);
     m->dying = true;
     real_node_lost(w, i);
@@ -601,5 +602,6 @@ void real_end(struct real_world *w)
     }
     real_net_end(w);
     real_clients_end(w);
+    real_waiters_end();
     linear_free(w->history);
 }

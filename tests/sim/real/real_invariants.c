@@ -41,6 +41,7 @@ static bool on_entry(void *arg, raft_index index, struct slice bytes)
         real_space_committed(real_world(), &record);
         real_store_committed(real_world(), &record);
         real_versions_committed(real_world(), &record);
+        real_waiters_committed(real_world(), &record);
     }
     return false;
 }
@@ -249,6 +250,7 @@ void real_check_turn(struct real_world *w, uint32_t i)
     real_store_turn(w, i);
     real_space_turn(w, i);
     real_versions_turn(w, i);
+    real_waiters_turn(w, m);
     real_check_repair(w, m);
 }
 

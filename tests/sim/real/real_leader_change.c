@@ -62,6 +62,9 @@ void real_must_hide_leader_change(struct real_world *w, uint64_t patience_us)
     if (!real_is_whole(w))
         return;
     uint32_t leader = (uint32_t)real_leader(w), way = sim_below(&w->random, WAYS);
+    /* A pause reorders the bodies in the socket, so a waiter's attempt could overtake a write. */
+    if (way == PAUSE && w->options.waiters)
+        way = HAND_OVER;
     first_term = w->led;
     w->keeps_order = true; /* A leader drops a forwarded write that a later one has overtaken. */
     for (uint32_t i = 0; i < w->options.n; i++)

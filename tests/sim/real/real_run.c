@@ -136,6 +136,8 @@ static void draw_options(struct real_world *w)
     real_store_options(w);
     o->txns = w->seed % 3 == 2;    /* not drawn: the other runs stay what they were */
     o->watches = w->seed % 5 == 3; /* the same */
+    /* Random programs would delete the keys for which these clients wait. */
+    o->waiters = w->seed % 7 == 2 && !o->programs && !o->lease_stress;
     o->linger_ms = w->seed % 3 == 0 ? 0 : 1 + (uint32_t)(w->seed / 3 % 20);
     if (o->churn > 0) /* a member that is lost for good would have to be removed for good */
         o->weight[FAULT_CORRUPT_LOG] = 0;
@@ -198,6 +200,7 @@ static void begin(struct real_world *w)
     real_leases_begin(w);
     real_watches_begin(w);
     real_retries_begin(w);
+    real_waiters_begin(w);
 }
 
 /* ---- faults */
@@ -492,6 +495,10 @@ void real_run_event(struct real_world *w)
     case REAL_RETRY:
         if (!w->healed)
             real_retries_next(w);
+        break;
+    case REAL_WAITER:
+        if (!w->healed)
+            real_waiters_next(w);
         break;
     case REAL_SPACE:
         if (!w->healed)
@@ -803,6 +810,13 @@ static void must_keep_leader(struct real_world *w)
     }
 }
 
+/* A lost attempt takes its whole timeout.  A removed node may not know of its removal, and sends
+ * its waiters away only when it has had no leader for some seconds. */
+static uint64_t waiter_patience_us(const struct real_world *w)
+{
+    return 2 * deadline_us(w) + 2500 * (uint64_t)w->options.timeout_ms + 5000000;
+}
+
 void real_run_seed(uint64_t seed, uint64_t *coverage)
 {
     struct real_world *w = real_world();
@@ -824,8 +838,10 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
         return_minority(w);
         must_end_leases(w);
         must_keep_leader(w);
+        real_must_wake_waiters(w, waiter_patience_us(w));
         real_must_hide_leader_change(w, 3 * deadline_us(w));
         real_must_fail_over(w, deadline_us(w) + 3000000, must_write);
+        real_must_serve_all_nodes(w, waiter_patience_us(w));
         if (seed % 4 == 2)
             real_clock_steps_play(w);
         if (w->options.small_disks)

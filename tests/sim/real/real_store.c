@@ -120,7 +120,7 @@ void real_store_committed(struct real_world *w, const struct record *record)
     struct command command;
     struct blob *result = NULL;
     uint64_t compacted = store->model.compacted;
-    if (!w->options.programs)
+    if (!w->options.programs && !w->options.waiters)
         return;
     MUST(record->index == store->last + 1, "the model has missed an entry");
     if (record->kind == RAFT_DATA && real_auth_admitted(w, record->index) &&
