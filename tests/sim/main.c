@@ -12,7 +12,7 @@
 static const char usage[] =
     "usage: holdfast-sim [--tier 1|2|3] [--from N] [--seeds N | --minutes M] [--jobs J]\n"
     "       holdfast-sim --tier 1|2|3 --seed N [--trace]\n"
-    "       holdfast-sim --mutants [--all] [--jobs J] [NAME...]\n"
+    "       holdfast-sim --mutants [--jobs J] [NAME...]\n"
     "Tier 1 is the Raft core alone, tier 2 the whole node with clients.  Tier 3 crosses changes\n"
     "of members and leaders with faults, by default each case once.  With --seed one run is\n"
     "replayed; --trace shows everything that happens in it.  Seeds from 1000000000 on have "
@@ -21,19 +21,24 @@ static const char usage[] =
 struct arguments {
     struct runner_options run;
     uint64_t seed;
-    bool one, trace, mutants, all, help;
+    bool one, trace, mutants, help;
     const char *mutant;
 };
 
 static bool parse(int argc, char **argv, struct arguments *a)
 {
     static const struct option options[] = {
-        { "tier", required_argument, NULL, 't' },    { "seed", required_argument, NULL, 's' },
-        { "seeds", required_argument, NULL, 'n' },   { "from", required_argument, NULL, 'f' },
-        { "minutes", required_argument, NULL, 'm' }, { "jobs", required_argument, NULL, 'j' },
-        { "trace", no_argument, NULL, 'v' },         { "mutants", no_argument, NULL, 'M' },
-        { "all", no_argument, NULL, 'a' },           { "mutant", required_argument, NULL, 'o' },
-        { "help", no_argument, NULL, 'h' },          { NULL, 0, NULL, 0 },
+        { "tier", required_argument, NULL, 't' },
+        { "seed", required_argument, NULL, 's' },
+        { "seeds", required_argument, NULL, 'n' },
+        { "from", required_argument, NULL, 'f' },
+        { "minutes", required_argument, NULL, 'm' },
+        { "jobs", required_argument, NULL, 'j' },
+        { "trace", no_argument, NULL, 'v' },
+        { "mutants", no_argument, NULL, 'M' },
+        { "mutant", required_argument, NULL, 'o' },
+        { "help", no_argument, NULL, 'h' },
+        { NULL, 0, NULL, 0 },
     };
     int c;
     while ((c = getopt_long(argc, argv, "", options, NULL)) != -1) {
@@ -63,9 +68,6 @@ static bool parse(int argc, char **argv, struct arguments *a)
             break;
         case 'M':
             a->mutants = true;
-            break;
-        case 'a':
-            a->all = true;
             break;
         case 'o':
             a->mutant = optarg;
@@ -111,7 +113,7 @@ int main(int argc, char **argv)
     if ((a.mutants || a.mutant != NULL) && n_planted == 0)
         return call_mutants(argv);
     if (a.mutants)
-        return mutants_table(a.run.jobs, a.all, argv + optind, (uint32_t)(argc - optind));
+        return mutants_table(a.run.jobs, argv + optind, (uint32_t)(argc - optind));
     mutant_on = a.mutant;
     if (a.one)
         return run_one(&a);

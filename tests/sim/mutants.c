@@ -27,8 +27,9 @@ static const char *const verdicts[] = {
     [FOUND] = "found after",
 };
 
-/* How many variations of a pinned seed are tried before other seeds. */
-enum { VARIATIONS_MAX = 300 };
+/* How many variations of a pinned seed are tried before other seeds.  A run of tier 1 takes
+ * a tenth of the time. */
+enum { NODE_VARIATIONS_MAX = 300, CORE_VARIATIONS_MAX = 3000 };
 
 static bool last_seed_fails(const struct planted *p, struct search *search)
 {
@@ -55,7 +56,8 @@ static bool try_seed(const struct planted *p, uint64_t seed, struct search *sear
 static enum stage find_failing_seed(const struct planted *p, struct search *search)
 {
     bool has_variations = p->first_seed != 1 && p->tier != SIM_CROSSING;
-    uint64_t n_variations = has_variations ? MIN(VARIATIONS_MAX, p->budget / 2) : 0;
+    uint64_t variations_max = p->tier == SIM_CORE ? CORE_VARIATIONS_MAX : NODE_VARIATIONS_MAX;
+    uint64_t n_variations = has_variations ? MIN(variations_max, p->budget / 2) : 0;
 
     mutant_on = p->name;
     for (uint64_t n = 0; n <= n_variations; n++) {
@@ -75,12 +77,12 @@ static enum stage run_control(const struct planted *p, struct search *search)
     return last_seed_fails(p, search) ? CONTROL_FAILED : FOUND;
 }
 
-static bool is_wanted(const struct planted *p, bool slow_too, char **names, uint32_t n)
+static bool is_wanted(const struct planted *p, char **names, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++)
         if (strcmp(names[i], p->name) == 0)
             return true;
-    return n == 0 && (slow_too || !p->slow);
+    return n == 0;
 }
 
 /* Calls `step` for each search that is at `stage`.  Each call gets a process of its own, because a
@@ -105,14 +107,14 @@ static void advance(struct search *searches, uint32_t jobs, enum stage stage,
         running--;
 }
 
-int mutants_table(uint32_t jobs, bool slow_too, char **names, uint32_t n)
+int mutants_table(uint32_t jobs, char **names, uint32_t n)
 {
     struct search *searches = mmap(NULL, n_planted * sizeof *searches, PROT_READ | PROT_WRITE,
                                    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (searches == MAP_FAILED)
         return 1;
     for (uint32_t i = 0; i < n_planted; i++)
-        searches[i].stage = is_wanted(&planted[i], slow_too, names, n) ? SEARCHING : UNWANTED;
+        searches[i].stage = is_wanted(&planted[i], names, n) ? SEARCHING : UNWANTED;
     advance(searches, jobs, SEARCHING, find_failing_seed);
     advance(searches, jobs, SEED_FAILED, run_control);
     uint32_t missed = 0, tried = 0;

@@ -17,14 +17,13 @@ struct planted {
     uint32_t budget; /* seeds */
     uint64_t first_seed;
     const char *what;
-    bool slow; /* only with --all, or by name */
 };
 
 extern const struct planted planted[]; /* written by plant.py */
 extern const uint32_t n_planted;       /* 0: in the simulator of what ships */
 
-/* Runs each of the named mutants (if none is named: all, but the slow ones only if asked) and
- * prints the table.  Exit status: 0 if every one was found within its budget. */
-int mutants_table(uint32_t jobs, bool slow_too, char **names, uint32_t n);
+/* Runs each of the named mutants (all, if none is named) and prints the table.
+ * Exit status: 0 if every one was found within its budget. */
+int mutants_table(uint32_t jobs, char **names, uint32_t n);
 
 #endif

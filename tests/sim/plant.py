@@ -8,11 +8,11 @@ plant.py mutants.txt             the table of all bugs, for mutants.c
 import re
 import sys
 
-HEAD = re.compile(r"([\w-]+), tier (\d), (\d+) seeds(?: from (\d+))?(, slow)?: (.+)")
+HEAD = re.compile(r"([\w-]+), tier (\d), (\d+) seeds(?: from (\d+))?: (.+)")
 
 
 def read_bugs(path):
-    """Yields (name, tier, seeds, first seed, slow, what, [(source, old text, new text)])."""
+    """Yields (name, tier, seeds, first seed, what, [(source, old text, new text)])."""
     with open(path, encoding="utf-8") as file:
         paragraphs = file.read().rstrip("\n").split("\n\n")[2:]
     for paragraph in paragraphs:
@@ -59,11 +59,8 @@ def main():
         print(plant(bugs, *sys.argv[1:]), end="")
         return
     print('#include "tests/sim/mutants.h"\nconst struct planted planted[] = {')
-    for name, tier, seeds, first, slow, what, _ in bugs:
-        print(
-            f'    {{ "{name}", (enum sim_tier){tier}, {seeds}, {first or 1}, "{what}",'
-            f" {'true' if slow else 'false'} }},"
-        )
+    for name, tier, seeds, first, what, _ in bugs:
+        print(f'    {{ "{name}", (enum sim_tier){tier}, {seeds}, {first or 1}, "{what}" }},')
     print("};\nconst uint32_t n_planted = sizeof planted / sizeof planted[0];")
 
 
