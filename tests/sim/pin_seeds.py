@@ -9,7 +9,7 @@ import pathlib
 import re
 import sys
 
-FEW_SEEDS = 10  # a bug that is found within so many seeds needs no new pin
+FEW_SEEDS = 3  # a bug that is found within so many seeds needs no new pin
 FOUND = re.compile(r"(?m)^([\w-]+) +tier \d +found after +(\d+) seeds .*\n +seed (\d+):")
 
 
