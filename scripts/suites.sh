@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2154 # lib.sh and scripts/check set the variables
 # Builds and runs the suites of tests/rules.mk, and counts the results; sourced by scripts/check.
 
-# A cluster test waits for most of its time.  On average it uses less than two fifths of a processor.
-tests_at_once=$((5 * jobs / 2))
+# The upper limit.  tests/take_turn starts a test only when the machine has room for it.
+tests_at_once=$((5 * jobs))
 passed=0 failed=0 skips=() failures=()
 kept_logs='' # the folder of --resume
 # A failure in a thread of Python, or in a program whose status a test ignores, shows only in the log.
@@ -72,7 +72,7 @@ checksum() {
 run_tests() {
     local folder=$1 tests=$2 total ended=0 result test log failed_before
     total=$(wc -w <<<"$tests")
-    say "running $total tests, $tests_at_once at a time"
+    say "running $total tests, up to $tests_at_once at a time"
     while read -r result test; do
         [[ $result =~ ^(PASS|SKIP|FAIL|ERROR):$ ]] || continue
         ended=$((ended + 1)) log=$folder/${test%.*}.log failed_before=$failed

@@ -106,6 +106,6 @@ $(C_PROGRAMS): %: %.o tests/libsupport.a $(PROGRAM_ARCHIVES) libclient.la
 	    tests/libsupport.a $(MORE_LIBS) $(PROGRAM_LIBS:libclient.la=.libs/libclient.a) $(CHECK_LIBS) $(LIBS)
 
 clean-tests:
-	rm -rf $(C_PROGRAMS) tests/sim/planted tests/npm tests/__pycache__
+	rm -rf $(C_PROGRAMS) tests/sim/planted tests/npm tests/turns tests/__pycache__
 	test ! -d tests || find tests -name '*.[od]' -delete
 .PHONY: clean-tests

@@ -1,12 +1,15 @@
 #!/usr/bin/env python3
-"""A test sees the same environment, however the user has started the tests."""
+"""A test sees the same environment, however the user has started the tests, and starts when the machine has room."""
 
 import json
 import os
+import runpy
 import signal
 import subprocess
 import tempfile
+import time
 import unittest
+from unittest import mock
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 LAUNCHERS = [f"{TESTS}/run"], [f"{TESTS}/timed", "python3"]
@@ -80,6 +83,49 @@ class Launch(unittest.TestCase):
             os.killpg(job.pid, signal.SIGHUP)
             os.killpg(job.pid, signal.SIGTERM)
             self.assertEqual(job.wait(), 128 + signal.SIGTERM)
+
+    def test_a_test_inherits_no_open_file(self):
+        with tempfile.TemporaryFile() as file:
+            command = [f"{TESTS}/launch", "test", "!", "-e", f"/proc/self/fd/{file.fileno()}"]
+            subprocess.run(command, pass_fds=[file.fileno()], check=True)
+
+
+class Turns(unittest.TestCase):
+    def setUp(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory(prefix="holdfast-test-"))
+        self.enterContext(mock.patch.dict(os.environ, top_builddir=folder))
+        self.one_processor = ["taskset", "--cpu-list", str(min(os.sched_getaffinity(0)))]
+
+    def start(self, *command):
+        process = self.enterContext(subprocess.Popen([*self.one_processor, *command], stdout=subprocess.PIPE))
+        self.addCleanup(process.kill)
+        return process
+
+    def start_test(self):
+        process = self.start(f"{TESTS}/take_turn", "/bin/sh", "-c", "echo started; exec sleep 600")
+        os.set_blocking(process.stdout.fileno(), False)
+        return process
+
+    def await_start(self, process):
+        while process.stdout.read() != b"started\n":
+            self.assertIsNone(process.poll())
+            time.sleep(0.02)
+
+    def test_a_busy_processor_runs_two_tests_at_a_time(self):
+        self.start("nice", "-n", "19", "sh", "-c", "while :; do :; done")
+        running = [self.start_test(), self.start_test()]
+        for process in running:
+            self.await_start(process)
+        third = self.start_test()
+        time.sleep(1.5)
+        self.assertIsNone(third.stdout.read())
+        running[0].kill()
+        self.await_start(third)
+
+    def test_an_idle_processor_runs_more(self):
+        wait_for_turn = runpy.run_path(f"{TESTS}/take_turn")["wait_for_turn"]
+        wait_for_turn.__globals__.update(take_seat=lambda: False, idle_s=time.monotonic)
+        wait_for_turn()
 
 
 if __name__ == "__main__":
