@@ -93,6 +93,7 @@ struct real_node {
     raft_id disk_vote;
     enum raft_role role;
     raft_term role_term;
+    uint32_t n_additions; /* the requests to add it, except those that ended as not applied */
 };
 
 /* Drawn from the seed.  Chances in per mille, times in microseconds. */

@@ -42,9 +42,31 @@ struct change_request {
     bool replaces_learner;
 };
 
+/* The node that the change would add, or NULL. */
+static struct real_node *joiner_of(struct real_world *w, const struct member_change *change)
+{
+    for (uint32_t i = 0; i < w->options.n; i++)
+        if ((change->type == MEMBER_ADD || change->type == MEMBER_REPLACE) &&
+            strcmp(change->raft_addr, w->peers[i].raft_addr) == 0)
+            return &w->node[i];
+    return NULL;
+}
+
+/* I34 */
+static void check_additions(const struct real_world *w)
+{
+    const struct configuration *now = leaders(w);
+    for (uint32_t i = w->options.first; now != NULL && i < w->options.n; i++)
+        MUST(w->node[i].n_additions > 0 || configuration_slot(now, w->peers[i].id) < 0,
+             "I34: n%u is a member, but each request to add it has ended as not applied", i + 1);
+}
+
 static void change_done(struct op *op)
 {
     struct change_request *change_request = op->user;
+    struct real_node *joiner = joiner_of(change_request->world, &change_request->change);
+    if (joiner != NULL && op->outcome == OUTCOME_NOT_APPLIED)
+        joiner->n_additions--;
     uint64_t *coverage = change_request->world->coverage;
     if (op->err == OK)
         coverage[change_request->change.type == MEMBER_TRANSFER_LEADER
@@ -180,6 +202,9 @@ static void ask(struct real_world *w, uint32_t at, struct change_request *change
     TRACE("%10" PRIu64 "  n%u is asked for change %d of %016" PRIx64 " by %016" PRIx64, w->now_us,
           at + 1, (int)change_request->change.type, change_request->change.id,
           change_request->change.new_id);
+    struct real_node *joiner = joiner_of(w, &change_request->change);
+    if (joiner != NULL)
+        joiner->n_additions++;
     node_submit(w->node[at].node, &change_request->op);
     real_turn(w, at);
 }
@@ -191,6 +216,7 @@ void real_members_change(struct real_world *w)
                       ? (uint32_t)leader
                       : sim_below(&w->random, w->options.n);
     bool varies = w->options.learner_stress && leader >= 0;
+    check_additions(w);
     real_members_begin(w);
     if (varies)
         stall_learners(w, w->node[leader].node);
