@@ -17,6 +17,7 @@ from support.chaos_cluster import ChaosCluster
 from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, main, wait_for
 
 LATENCIES = ("requests", "mean_us", "p50_us", "p90_us", "p99_us", "p999_us", "max_us")
+BATCH_KEYS = 1024  # it creates and deletes so many keys with one request
 
 setUpModule = ram_disk.use_in_module
 
@@ -152,9 +153,9 @@ class Loads(SharedCluster, ResultChecks):
         before = reads()
         # Clients take the next request when they are free.  Without a rate, two nodes could serve all of them
         # while the third waits for a processor.
-        self.run_json("--load=get", "--requests=3000", "--rate=1000", "--clients=9", "--consistency=stale")
+        self.run_json("--load=get", "--requests=900", "--rate=300", "--clients=9", "--consistency=stale")
         for had, has in zip(before, reads()):
-            self.assertGreater(has - had, 100)
+            self.assertGreater(has - had, 30)
 
     def test_mixed_workload_runs(self):
         result = self.run_json("--load=mixed", "--reads=50", "--requests=1000", "--value-size=1KiB")
@@ -185,7 +186,7 @@ class Loads(SharedCluster, ResultChecks):
 
     def test_the_run_ends_at_the_time_or_request_limit_whichever_is_first(self):
         self.assertEqual(self.run_json("--seconds=3600", "--requests=100")["succeeded"], 100)
-        result = self.run_json("--seconds=1", "--requests=1000000000")
+        result = self.run_json("--seconds=1", "--requests=1000000000", "--clients=1")
         self.assertTrue(0 < result["succeeded"] < 1000000000)
         self.assertGreaterEqual(result["elapsed_us"], 1000000)
 
@@ -258,8 +259,9 @@ class Loads(SharedCluster, ResultChecks):
                 self.assertIn(output, ran.stderr)
 
     def test_cleanup_handles_many_keys(self):
-        result = self.run_json("--load=get", "--keys=150001", "--value-size=0", "--requests=1")
-        self.assertEqual((result["keys_made"], result["keys_deleted"]), (150001, 150001))
+        keys = 3 * BATCH_KEYS + 1
+        result = self.run_json("--load=get", f"--keys={keys}", "--value-size=0", "--requests=1")
+        self.assertEqual((result["keys_made"], result["keys_deleted"]), (keys, keys))
 
     def test_bench_runs_in_the_shell(self):
         endpoints = ",".join(node.url for node in self.cluster.nodes)
@@ -301,7 +303,7 @@ class Loads(SharedCluster, ResultChecks):
     def test_progress_is_shown_on_a_terminal(self):
         """The progress line is redrawn each second, and an interrupt adds a line."""
         ours, theirs = pty.openpty()
-        process = begin(self, self.cluster, "--seconds=600", stderr=theirs)
+        process = begin(self, self.cluster, "--seconds=600", "--rate=100", stderr=theirs)
         os.close(theirs)
         output = b""
 
@@ -330,13 +332,20 @@ class Loads(SharedCluster, ResultChecks):
         self.assertIn("until it was interrupted", out)
 
     def test_an_interrupt_does_not_abort_the_cleanup(self):
-        process = begin(self, self.cluster, "--load=get", "--keys=300000", "--value-size=0", "--requests=10")
-        while not process.stdout.readline().startswith("UP TO"):  # the result is there, the keys go
-            self.assertIsNone(process.poll())
-        process.send_signal(signal.SIGINT)
-        out, err = process.communicate(timeout=HANG_S)
-        self.assertEqual(process.returncode, 0, err)
-        self.assertTrue(out.endswith("deleted 300000 keys\n"), out)
+        def interrupts_in_time():
+            process = begin(self, self.cluster, "--load=get", "--keys=10000", "--value-size=0", "--requests=10")
+            while not process.stdout.readline().startswith("UP TO"):  # the result is there, the keys go
+                self.assertIsNone(process.poll())
+            process.send_signal(signal.SIGSTOP)
+            has_more_to_delete = count(self.node, "bench/") > 2 * BATCH_KEYS
+            if has_more_to_delete:
+                process.send_signal(signal.SIGINT)
+            process.send_signal(signal.SIGCONT)
+            self.assertEqual(process.wait(HANG_S), 0, process.stderr.read())
+            self.assertRegex(process.stdout.read(), r"deleted 10000 keys\n\Z")
+            return has_more_to_delete
+
+        wait_for("an interrupt arrives during the cleanup", interrupts_in_time)
 
     def test_an_interrupt_before_the_workload_begins_is_handled(self):
         process = begin(self, self.cluster, "--load=get", "--keys=1000000")
@@ -367,16 +376,18 @@ class Failures(unittest.TestCase, ResultChecks):
             self.assertEqual(count(cluster.running()[0], "bench/"), 0)
 
     def test_preloading_continues_when_the_leader_dies(self):
-        with Cluster(3) as cluster:
+        with ChaosCluster(3) as cluster:
             leader = cluster.wait_ready()
+            for follower in cluster.followers():  # so that this leader needs more than a second for the keys
+                cluster.network.command(f"rate {leader.number} {follower.number} 2000")  # kB/s
             before = ask(leader, "GET", "/kv?count_only=1").json()["revision"]
-            process = begin(self, cluster, "--load=get", "--keys=100000", "--requests=1000", "--output=json")
+            process = begin(self, cluster, "--load=get", "--keys=10000", "--requests=1000", "--output=json")
             wait_for("keys are made", lambda: (leader.status() or {}).get("revision", 0) > before + 1)
             cluster.wait_leader().kill()
             out, err = process.communicate(timeout=HANG_S)
             self.assertIn(process.returncode, (0, 1), err)
             result = json.loads(out)
-            self.assertEqual((result["keys_made"], result["keys_deleted"]), (100000, 100000))
+            self.assertEqual((result["keys_made"], result["keys_deleted"]), (10000, 10000))
 
     def test_stale_reads_begin_when_the_node_has_the_keys(self):
         with ChaosCluster(3) as cluster:
