@@ -54,6 +54,7 @@ class Bench(unittest.TestCase):
                 HOLDFAST,
             )
         )
+        self.assertRegex(table, r"(?m)^a count of them, not cached +holdfast +\d")
         self.assertRegex(table, r" against +\d")
         self.assertEqual(os.listdir(self.directory), [], "the nodes' directories are gone")
 
@@ -69,12 +70,13 @@ class Bench(unittest.TestCase):
                 "--grpc-load",
                 GRPC_LOAD,
                 "--rows",
-                "put-64KiB,page,count",
+                "put-64KiB,page",
                 "--shrink",
                 "100",
             )
         )
-        self.assertRegex(table, r"(?m)^a count of them, not cached +holdfast +\d")
+        self.assertRegex(table, r"(?m)^Put 64 KiB, 16 clients +holdfast +\d")
+        self.assertRegex(table, r"(?m)^a page of 500 .* holdfast +\d")
 
     def test_the_growth_benchmark_runs(self):
         table = self.check(
@@ -86,16 +88,18 @@ class Bench(unittest.TestCase):
                 "--series",
                 "keys",
                 "--keys",
-                "12000",
+                "2000",
                 "--caches",
                 "cold",
                 "--holdfast-flags=--log-keep=10 --flush-interval=1s",
             )
         )
-        self.assertRegex(table, r"(?m)^12,000 keys +\d")
+        self.assertRegex(table, r"(?m)^2,000 keys +\d")
         self.assertRegex(table, r"(?m)^a new member +cold +\d")
 
     def test_the_cold_benchmark_runs(self):
+        """Its other rows differ from these only in numbers, or are chores of the growth benchmark."""
+        rows = "idle", "Get", "a watch", "a new member", "the disk alone", "failover"
         ran = run(
             "cold.py",
             *self.flags,
@@ -107,13 +111,15 @@ class Bench(unittest.TestCase):
             "256",
             "--memory",
             "2048",
+            "--rows",
+            ",".join(rows),
             "--disk-reads",
             os.path.join(BUILD, "tests/bench/disk_reads"),
             "--holdfast-flags=--flush-interval=1s",
         )
         if "run this as root" in ran.stderr:
             self.skipTest("needs root, to create memory cgroups")
-        for row in ("Get", "a watch", "a new member", "failover"):
+        for row in rows:
             self.assertRegex(self.check(ran), rf"(?m)^{row} +holdfast +\d")
 
     @unittest.skipUnless(shutil.which("etcdctl"), "etcdctl is not installed")
