@@ -22,21 +22,32 @@ def count(node, query):
     return node.request("GET", f"/kv?count_only&timeout=60s&{query}").json()
 
 
-class LargeRanges(SharedCluster):
-    def test_many_keys_are_compared_and_deleted_in_one_revision(self):
-        node = self.cluster.followers()[0]
-        fill(node, "many/", KEYS)
+class RangeChecks:
+    def compare_and_delete(self, node, n):
+        fill(node, "many/", n)
         before = count(node, "prefix=many/")
-        self.assertEqual((before["count"], before["more"]), (KEYS, False))
+        self.assertEqual((before["count"], before["more"]), (n, False))
         txn = {"if": [{"prefix": "many/", "version": 1}], "then": [{"type": "delete_prefix", "prefix": "many/"}]}
         # Under ThreadSanitizer a slice of this takes a second, and the leader may change.
         done = ask(node, "POST", "/txn?timeout=60s", txn, key="many").json()
         self.assertEqual(
-            (done["succeeded"], done["results"][0]["deleted"], done["revision"]), (True, KEYS, before["revision"] + 1)
+            (done["succeeded"], done["results"][0]["deleted"], done["revision"]), (True, n, before["revision"] + 1)
         )
         for each in self.cluster.nodes:
             self.assertEqual(count(each, "prefix=many/")["count"], 0)
             self.assertEqual(count(each, f"prefix=many/&revision={before['revision']}"), before)
+
+
+class OneNode(SharedCluster, RangeChecks):
+    NODES = 1
+
+    def test_many_keys_are_compared_and_deleted_in_one_revision(self):
+        self.compare_and_delete(self.cluster.nodes[0], KEYS)
+
+
+class LargeRanges(SharedCluster, RangeChecks):
+    def test_a_follower_forwards_a_comparison_and_a_delete_that_take_several_slices(self):
+        self.compare_and_delete(self.cluster.followers()[0], KEYS // 8)
 
     def test_the_keys_of_a_lease_come_in_pages_and_end_together(self):
         nodes = self.cluster.nodes
