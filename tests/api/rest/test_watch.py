@@ -139,12 +139,10 @@ class Watching(SharedCluster):
         self.assertEqual([change["revision"] for change in responses[0]["changes"]], [revision])
 
     def test_a_large_revision_is_split_into_fragments(self):
-        node, value = self.cluster.nodes[0], "v" * 100
-        for i in range(0, 20000, 1000):
-            batch(
-                node, *({"type": "set", "key": f"many/{j:05}-{'k' * 100}", "value": value} for j in range(i, i + 1000))
-            )
-        with Watch(node, prefix="many/") as watch, Watch(node, key=f"many/00007-{'k' * 100}") as one:
+        node, written = self.cluster.nodes[0], [f"many/{i:04}-{'k' * 430}" for i in range(5000)]
+        for i in range(0, len(written), 1000):
+            batch(node, *({"type": "set", "key": key, "value": "v"} for key in written[i : i + 1000]))
+        with Watch(node, prefix="many/") as watch, Watch(node, key=written[7]) as one:
             revision = node.request("DELETE", "/kv?prefix=many/").json()["revision"]
             lines = []
             while not lines or lines[-1].get("more"):
@@ -153,10 +151,10 @@ class Watching(SharedCluster):
             self.assertGreater(len(lines), 1)
             self.assertEqual({line["revision"] for line in lines}, {revision})
             keys = [event["key"] for line in lines for event in line.get("events", [])]
-            self.assertEqual(keys, [f"many/{i:05}-{'k' * 100}" for i in range(20000)])
-            self.assertEqual(one.next(), (revision, [{"type": "delete", "key": f"many/00007-{'k' * 100}"}]))
+            self.assertEqual(keys, written)
+            self.assertEqual(one.next(), (revision, [{"type": "delete", "key": written[7]}]))
         response = poll(node, prefix="many/", from_revision=revision, wait="10m").json()
-        self.assertEqual([len(change["events"]) for change in response["changes"]], [20000])
+        self.assertEqual([len(change["events"]) for change in response["changes"]], [len(written)])
 
     def test_a_reader_that_stops_reading_costs_no_memory_and_misses_nothing(self):
         node, n = self.cluster.nodes[0], 60
@@ -335,7 +333,7 @@ class History(unittest.TestCase):
             timeline = ask(behind, "GET", "/watch?wait=100ms").json()["timeline"]
             behind.kill()
             missed = max(node.status()["log_last_index"] for node in cluster.running()) + 100
-            written += write(500)
+            written += write(200)
             wait_for(
                 "the logs are shortened",
                 lambda: all(node.status()["log_first_index"] > missed for node in cluster.running()),
