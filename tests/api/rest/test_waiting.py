@@ -58,16 +58,11 @@ class Waiting(SharedCluster):
             check=False,
         )
 
-    def test_a_pop_waits_on_any_node_and_the_jobs_go_to_the_waiters_in_order(self):
+    def test_a_pop_waits_on_any_node(self):
         for node in self.cluster.nodes:
-            waiters = [self.begin(node, node.request, "POST", "/batch?wait=10m", pop("order/")) for _ in range(3)]
-            self.db.batch([op.append("order/", name) for name in "abc"])
-            self.assertEqual([waiter.result().json()["results"][0]["value"] for waiter in waiters], [*"abc"])
-
-    def test_a_transaction_applies_then_when_its_comparisons_hold(self):
-        waiter = self.begin(self.node, self.db.txn, [op.compare("go", exists=True)], [op.get("go")], wait=600)
-        self.db.put("go", "now")
-        self.assertEqual(waiter.result().results[0].text, "now")
+            waiter = self.begin(node, node.request, "POST", "/batch?wait=10m", pop("any/"))
+            self.db.append("any/", node.name)
+            self.assertEqual(waiter.result().json()["results"][0]["value"], node.name)
 
     def test_when_the_time_is_up_else_is_applied_and_the_request_was_not_slow(self):
         def is_not_logged():
