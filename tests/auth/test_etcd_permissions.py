@@ -5,7 +5,7 @@ import contextlib
 import json
 import unittest
 
-from etcd_permission_table import ANY, AREAS, CASES, KEY, UNKNOWN
+from etcd_permission_table import AREAS, CASES, KEY, UNKNOWN
 
 from support.auth import JSON, ROOT, expect_status, make_token, set_role
 from support.cluster import main
@@ -28,23 +28,25 @@ from support.grpc_client import WATCH, Channel
 
 OPEN = {"Authenticate", "Check", "HealthWatch"}
 GATEWAY_CASES = [case for case in CASES if TABLE[case[0]][1]]
+RANGES = {"key": b"k", "range_end": b"l5"}, {"key": b"l5", "range_end": b"n"}
+USERS = {
+    "reader": [{"permType": 0, **keys} for keys in RANGES],
+    "writer": [{"permType": 1, **keys} for keys in RANGES],
+    "both": [{"permType": 2, **keys} for keys in RANGES],
+    "other": [{"permType": 2, "key": b"x"}],
+}
 
 
 class Permissions(unittest.TestCase):
-    def prepare(self, *flags):
+    def prepare(self, *flags, users=tuple(USERS)):
+        """Each of the users costs two hashes of a password."""
         node = start(self, 1, *flags).nodes[0]
-        for kind, name in enumerate((b"reader", b"writer", b"both")):
-            add_user(
-                node,
-                name,
-                {"permType": kind, "key": b"k", "range_end": b"l5"},
-                {"permType": kind, "key": b"l5", "range_end": b"n"},
-            )
-        add_user(node, b"other", {"permType": 2, "key": b"x"})
+        for name in users:
+            add_user(node, name.encode(), *USERS[name])
         call(node, "LeaseGrant", ROOT, ID=1, TTL=3600)
         if "--auth" not in flags:
             call(node, "AuthEnable")
-        tokens = {name: login(node, name.encode(), b"pw") for name in ANY - AREAS | {"root"}}
+        tokens = {name: login(node, name.encode(), b"pw") for name in (*users, "root")}
         for area in AREAS:
             expect_status(set_role(node, area, {"admin": [area]}), 201)
             tokens[area] = make_token(node, area, area)["token"]
@@ -84,7 +86,7 @@ class Permissions(unittest.TestCase):
 
     def test_a_forged_token_is_refused_from_a_fresh_address(self):
         """After many wrong tokens the node verifies each one first, which would hide a leak."""
-        node, tokens = self.prepare()
+        node, tokens = self.prepare(users=[])
         for i, (name, _, message) in enumerate(GATEWAY_CASES):
             with self.subTest(method=name), contextlib.closing(node.connect()) as connection:
                 connection.http.source_address = (f"127.0.1.{i + 1}", 0)
@@ -98,7 +100,7 @@ class Permissions(unittest.TestCase):
                     self.assertEqual((content.get("code"), content.get("message")), BAD_TOKEN)
 
     def test_a_user_limited_to_one_key_can_watch_it_but_not_exhaust_idempotency_keys(self):
-        node, tokens = self.prepare()
+        node, tokens = self.prepare(users=["other"])
         own = {"Authorization": "Bearer " + tokens["other"]}
         expect_status(node.put("x", b"v" * 1_000_000), 200)
         with contextlib.closing(node.connect()) as connection:
@@ -110,7 +112,7 @@ class Permissions(unittest.TestCase):
         expect_status(node.request("DELETE", "/kv/x", None, {"Idempotency-Key": "root"}), 200)
 
     def test_a_watch_on_one_key_shows_no_later_keys(self):
-        node, tokens = self.prepare()
+        node, tokens = self.prepare(users=["other"])
         for key in b"x\0", b"x1", b"y", b"x":
             call(node, "Put", ROOT, key=key)
         with contextlib.closing(Channel(("127.0.0.1", node.http_port))) as channel:
@@ -119,7 +121,7 @@ class Permissions(unittest.TestCase):
             self.assertEqual([event["kv"]["key"] for event in watch.receive()["events"]], [b"x"])
 
     def test_write_only_permission_allows_no_read_through_rest(self):
-        node, tokens = self.prepare()
+        node, tokens = self.prepare(users=["writer", "both"])
         add = json.dumps({"then": [{"type": "add", "key": "k", "by": 0}]})
         for identity, status in ("writer", 403), ("both", 200):
             token = {"Authorization": f"Bearer {tokens[identity]}"}
