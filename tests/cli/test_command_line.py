@@ -1,6 +1,7 @@
 """The command line as a whole: commands, help, versions, and the manual that names every flag."""
 
 import contextlib
+import functools
 import json
 import os
 import re
@@ -27,6 +28,14 @@ def run(*arguments, stdin="", environment=None):
     return ran.returncode, ran.stdout, ran.stderr
 
 
+@functools.cache
+def help_text(*arguments):
+    """Many tests read the same texts."""
+    code, out, err = run(*arguments)
+    assert (code, err) == (0, ""), (arguments, code, err)
+    return out
+
+
 def start(test, environment, *arguments):
     program = Program({**os.environ, **environment}, PROGRAM, *arguments)
     test.addCleanup(program.wait)
@@ -42,8 +51,7 @@ def manual(name):
 class Commands(unittest.TestCase):
     def test_help_lists_the_commands(self):
         for way in (["help"], ["--help"], ["-help"], ["-h"]):
-            code, out, _ = run(*way)
-            self.assertEqual(code, 0)
+            out = help_text(*way)
             for command in (
                 "server",
                 "get",
@@ -65,15 +73,13 @@ class Commands(unittest.TestCase):
         for command in ("server", "get", "put", "delete", "list", "batch", "status", "info", "bench", "shell", "demo"):
             with self.subTest(command=command):
                 for way in (["help", command], [command, "--help"]):
-                    code, out, err = run(*way)
-                    self.assertEqual((code, err), (0, ""))
-                    self.assertIn(f"usage: holdfast {command}", out)
+                    self.assertIn(f"usage: holdfast {command}", help_text(*way))
 
     def test_the_examples_in_the_help_work(self):
         with Cluster(1) as cluster:
             cluster.wait_ready()
             for command in "txn", "batch":
-                examples = re.findall(rf"(?m)^  holdfast ({command} .*)", run("help", command)[1])
+                examples = re.findall(rf"(?m)^  holdfast ({command} .*)", help_text("help", command))
                 self.assertTrue(examples, f"the help of {command} has examples")
                 for example in examples:
                     code, _, err = run(*example.split(), environment=cluster.client_environment())
@@ -81,10 +87,10 @@ class Commands(unittest.TestCase):
 
     def test_help_names_the_exit_status_for_a_damaged_file(self):
         for command in "import", "export":
-            self.assertRegex(run("help", command)[1], r"(?m)^ 65  .* damaged", command)
+            self.assertRegex(help_text("help", command), r"(?m)^ 65  .* damaged", command)
         for command in "restore", "recover", "resume":
-            self.assertRegex(run("help", command)[1], r"exit status: 0 (?s:.*)\b65 (?s:.*) damaged", command)
-        self.assertNotIn(" 65 ", run("help", "put")[1])
+            self.assertRegex(help_text("help", command), r"exit status: 0 (?s:.*)\b65 (?s:.*) damaged", command)
+        self.assertNotIn(" 65 ", help_text("help", "put"))
 
     def test_reload_prints_one_json_document_although_a_node_is_down(self):
         with Cluster(3) as cluster:
@@ -140,8 +146,8 @@ class Commands(unittest.TestCase):
 
     def test_a_flag_takes_the_same_kind_of_value_on_every_command(self):
         seen = {}
-        for command in re.findall(r"(?m)^  ([a-z-]+) ", run("help")[1]):
-            text = run("help", command)[1]
+        for command in re.findall(r"(?m)^  ([a-z-]+) ", help_text("help")):
+            text = help_text("help", command)
             flags = dict(re.findall(r"(?m)^  (--[a-z-]+)(\S*)", text))
             for flag, value in flags.items():
                 first, expected = seen.setdefault(flag, (command, value))
@@ -162,7 +168,7 @@ class Commands(unittest.TestCase):
 
     def test_help_leaves_out_the_flags_for_tuning(self):
         short, full = (
-            set(re.findall(r"(?m)^  (--[a-z-]+)", run("server", way)[1])) for way in ("--help", "--help-all")
+            set(re.findall(r"(?m)^  (--[a-z-]+)", help_text("server", way))) for way in ("--help", "--help-all")
         )
         self.assertEqual(short - full, {"--help-all"})
         self.assertIn("--linger", full - short)
@@ -171,16 +177,16 @@ class Commands(unittest.TestCase):
     def test_long_help_texts_have_sections_and_fit_into_100_columns(self):
         for arguments in (["help"], ["server", "--help"], ["server", "--help-all"]):
             with self.subTest(arguments=arguments):
-                text = run(*arguments)[1]
+                text = help_text(*arguments)
                 self.assertLessEqual(max(len(line) for line in text.splitlines()), 100)
                 lists = [part for part in text.split("\n\n") if re.search(r"(?m)^  \S", part)]
                 for part in lists:
                     self.assertRegex(part, r"\A\w.*:\n  \S", "each list begins with a heading")
                     self.assertLessEqual(len(re.findall(r"(?m)^  \S", part)), 15, part)
-        self.assertRegex(run("server", "--help")[1], r"--heartbeat-interval=.*\s+\(default: 50ms\)")
+        self.assertRegex(help_text("server", "--help"), r"--heartbeat-interval=.*\s+\(default: 50ms\)")
 
     def test_the_manual_names_every_flag(self):
-        _, out, _ = run("server", "--help-all")
+        out = help_text("server", "--help-all")
         flags = [flag for flag in re.findall(r"(?m)^  --([a-z-]+)", out) if flag != "help"]
         self.assertGreater(len(flags), 15)
         pages = manual("holdfast-server.8"), manual("holdfast.conf.5")
