@@ -307,27 +307,6 @@ class Package(unittest.TestCase):
             self.assertEqual([path.name for path in folder.glob("node_modules/[!.]*")], ["holdfast"])
 
             (folder / "readme.ts").write_text(program + mistakes, "utf-8")
-            run(
-                "tsc",
-                "--strict",
-                "--noEmit",
-                "--skipDefaultLibCheck",
-                "--target",
-                "es2022",
-                "--module",
-                "node16",
-                "readme.ts",
-                cwd=folder,
-            )
-            (folder / "readme.js").write_text(program, "utf-8")
-            cluster = stack.enter_context(Cluster(1))
-            cluster.wait_ready()
-            printed = run("node", "readme.js", cwd=folder, env=cluster.client_environment())
-            self.assertEqual(
-                printed.splitlines()[:7],
-                ["red", "1n [ 'app/colour', 'app/visits' ]", "[ 'app/' ]", "1", "mine", "30n", "30n"],
-            )
-
             (folder / "required.cts").write_text(
                 'import { Client } from "holdfast"; void new Client().get("a");', "utf-8"
             )
@@ -340,9 +319,19 @@ class Package(unittest.TestCase):
                 "es2022",
                 "--module",
                 "node16",
+                "readme.ts",
                 "required.cts",
                 cwd=folder,
             )
+            (folder / "readme.js").write_text(program, "utf-8")
+            cluster = stack.enter_context(Cluster(1))
+            cluster.wait_ready()
+            printed = run("node", "readme.js", cwd=folder, env=cluster.client_environment())
+            self.assertEqual(
+                printed.splitlines()[:7],
+                ["red", "1n [ 'app/colour', 'app/visits' ]", "[ 'app/' ]", "1", "mine", "30n", "30n"],
+            )
+
             (folder / "package.json").write_text("{}", "utf-8")
             (folder / "client.test.js").write_text(JEST_TEST, "utf-8")
             run(
