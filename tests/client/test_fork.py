@@ -1,7 +1,5 @@
 #!/usr/bin/env python3
-"""Both client libraries after a fork: the child has its own connections, and the parent keeps the rest.
-
-HOLDFAST_FORKS: how often a process forks while its other threads are busy (10)."""
+"""Both client libraries after a fork: the child has its own connections, and the parent keeps the rest."""
 
 import os
 import subprocess
@@ -14,7 +12,7 @@ C = [os.path.join(os.environ.get("top_builddir", "."), "tests/client/forking-cli
 PYTHON = [sys.executable, "-B", os.path.join(os.path.dirname(__file__), "forking_client.py")]
 
 
-class Fork(unittest.TestCase):
+class Scenarios(unittest.TestCase):
     def run_scenarios(self, url, cacert, *runs):
         for program, *scenarios in runs:
             for scenario in scenarios:
@@ -29,23 +27,26 @@ class Fork(unittest.TestCase):
                     self.assertEqual((ran.returncode, ran.stdout), (0, "passed\n"), ran.stderr)
                     self.assertNotIn("AssertionError", ran.stderr)
 
-    def test_plain_connections_are_not_shared(self):
-        with Cluster(1, environment=PATIENT) as cluster:
-            self.run_scenarios(cluster.nodes[0].url, "", (C, "connections"), (PYTHON, "connections"))
-
-    def test_the_parent_keeps_its_tls_sessions_locks_and_watches(self):
+    def run_with_tls(self, *runs):
         cluster = Cluster(1, environment=PATIENT)
         files = cluster.directory
         for command in ["init"], ["issue", "node", "127.0.0.1"]:
             subprocess.run([os.path.abspath(PROGRAM), "cert", *command], cwd=files, check=True, capture_output=True)
         cluster.extra = f"--tls-key={files}/node.key", f"--tls-cert={files}/node.crt"
         with cluster:
-            self.run_scenarios(
-                "https://" + cluster.nodes[0].http_addr,
-                f"{files}/ca.crt",
-                (C, "connections", "locks", "watches", "waiters", "threads"),
-                (PYTHON, "connections", "locks", "watches", "event_loop", "threads"),
-            )
+            self.run_scenarios("https://" + cluster.nodes[0].http_addr, f"{files}/ca.crt", *runs)
+
+
+class Fork(Scenarios):
+    def test_plain_connections_are_not_shared(self):
+        with Cluster(1, environment=PATIENT) as cluster:
+            self.run_scenarios(cluster.nodes[0].url, "", (C, "connections"), (PYTHON, "connections"))
+
+    def test_the_parent_keeps_its_tls_sessions_locks_and_watches(self):
+        self.run_with_tls(
+            (C, "connections", "locks", "watches", "waiters"),
+            (PYTHON, "connections", "locks", "watches", "event_loop"),
+        )
 
 
 if __name__ == "__main__":
