@@ -608,8 +608,8 @@ class Security(unittest.TestCase):
             ) as db:
                 return (await db.get("a")).text
 
-        def refusal(**options):
-            with holdfast.Client(url, **options) as db, self.assertRaises(holdfast.Error) as caught:
+        def refusal(db):
+            with self.assertRaises(holdfast.Error) as caught:
                 db.get("a")
             return caught.exception.code
 
@@ -620,8 +620,11 @@ class Security(unittest.TestCase):
             self.assertIsNone(watch.next(0.01))
             db.put("large", bytes(1 << 20))
             self.assertEqual(watch.next(HANG_S).events[0].value, bytes(1 << 20))
-            self.assertEqual(refusal(**trust), "unauthenticated")
-            wait_for("it is not trusted", lambda: refusal(token=root, timeout=0.5) == "tls")
+            with holdfast.Client(url, **trust) as stranger:
+                self.assertEqual(refusal(stranger), "unauthenticated")
+            # Loading the system's authorities can outlast this timeout, so all attempts share a client.
+            with holdfast.Client(url, token=root, timeout=0.5) as doubter:
+                wait_for("it is not trusted", lambda: refusal(doubter) == "tls")
 
     def test_unsafe_settings_are_refused(self):
         self.assertRaisesRegex(ValueError, "unencrypted", holdfast.Client, "8001,db2", token="t")
