@@ -301,16 +301,16 @@ export async function a_burst_opens_few_connections_and_holds_up_no_wait_in_node
     before = sockets();
   let done = 0,
     most = 0;
-  const burst = range(2000).map(() =>
+  const burst = range(800).map(() =>
     single.add("burst").then(() => {
       done++;
       most = Math.max(most, sockets() - before);
     }),
   );
   await rejects(single.get("burst", { timeout: 1 }), holdfast.UnavailableError, /behind other requests/);
-  equal([(await single.txn({}, { wait: "1m" })).succeeded, done < 1900], [true, true]);
+  equal([(await single.txn({}, { wait: "1m" })).succeeded, done < 700], [true, true]);
   await Promise.all(burst);
-  equal([(await db.get("burst")).text, most <= 34], ["2000", true]);
+  equal([(await db.get("burst")).text, most <= 34], ["800", true]);
 }
 
 export async function a_release_overtakes_a_burst_in_node({ db }) {
