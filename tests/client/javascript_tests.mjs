@@ -296,7 +296,9 @@ export async function many_calls_share_a_client_and_a_signal_in_node({ db }) {
 }
 
 export async function a_burst_opens_few_connections_and_holds_up_no_wait_in_node({ db, connect, holdfast, endpoints }) {
-  const sockets = () => process.getActiveResourcesInfo().filter(kind => kind === "TCPSocketWrap").length;
+  // If the node stalls, the client replaces connections.  The old ones stay listed until Node.js has freed them.
+  const { Socket } = await import("node:net");
+  const sockets = () => process._getActiveHandles().filter(each => each instanceof Socket && !each.destroyed).length;
   const single = connect(endpoints[0]),
     before = sockets();
   let done = 0,
@@ -310,7 +312,7 @@ export async function a_burst_opens_few_connections_and_holds_up_no_wait_in_node
   await rejects(single.get("burst", { timeout: 1 }), holdfast.UnavailableError, /behind other requests/);
   equal([(await single.txn({}, { wait: "1m" })).succeeded, done < 700], [true, true]);
   await Promise.all(burst);
-  equal([(await db.get("burst")).text, most <= 34], ["800", true]);
+  equal([(await db.get("burst")).text, most > 0 && most <= 34], ["800", true]);
 }
 
 export async function a_release_overtakes_a_burst_in_node({ db }) {
