@@ -1,9 +1,8 @@
 #!/usr/bin/env python3
-"""The JavaScript client against real nodes, in Node.js and in Chromium; its types, its README and its npm package.
+"""The JavaScript client against real nodes, in Node.js and in Chromium.
 
 The tests that both runtimes share are in javascript_tests.mjs."""
 
-import contextlib
 import functools
 import http.server
 import json
@@ -12,19 +11,15 @@ import pathlib
 import re
 import shutil
 import subprocess
-import tempfile
 import threading
 import unittest
 
-from support import npm
 from support.browser import Browser
 from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, TOP, Cluster, SharedCluster, main
-from support.guides import blocks
 
 PACKAGE = pathlib.Path(TOP, "clients/javascript")
 TESTS = pathlib.Path(TOP, "tests/client/javascript_tests.mjs")
 TEST_NAMES = re.findall(r"(?m)^export async function (?!run\()(\w+)", TESTS.read_text("utf-8"))
-README = (PACKAGE / "README.md").read_text("utf-8")
 # No cluster reaches such revisions.  The value has a long number too, which must stay text.
 MADE_UP_ITEM = {
     "key": "any",
@@ -33,15 +28,6 @@ MADE_UP_ITEM = {
     "create_revision": 2**53 + 1,
     "version": 7,
 }
-JEST_TEST = """
-    const holdfast = require("holdfast");
-    test("the client works", async () => {
-      const db = new holdfast.Client();
-      await db.withLock("jest", {}, () => db.batch([holdfast.op.put("jest", Buffer.from("1"))]));
-      expect((await db.get("jest")).text).toBe("1");
-      await expect(db.put("jest", "2", { ifRevision: 0 })).rejects.toThrow(holdfast.ConditionFailedError);
-      db.close();
-    });"""
 
 
 def need(*programs):
@@ -263,84 +249,6 @@ class Security(unittest.TestCase):
                 env={**os.environ, **environment},
             )
         self.assertEqual(printed.split(), ["1", "1", "unauthenticated", "tls", "not_applied"])
-
-
-class Package(unittest.TestCase):
-    def test_the_code_matches_its_declarations(self):
-        need("node", "tsc")
-        run("tsc", "--project", PACKAGE)
-
-    def test_the_packed_client_installs_and_the_readme_type_checks_and_runs(self):
-        need("node", "npm", "tsc")
-        version = run(PROGRAM, "--version").split()[1]
-        program = "\n".join(re.findall(r"(?s)```js\n(.*?)```", README))
-        mistakes = """
-            const { results: [got, sum] } = await db.batch([op.get("a"), op.add("n")]);
-            const typed: [string | undefined, bigint] = [got.item?.text, sum.value];
-            const done = await db.txn({ then: [op.add("n")], else: [op.get("n")] });
-            const branch: bigint | string | undefined =
-                done.succeeded ? done.results[0].value : done.results[0].item?.text;
-            // @ts-expect-error It is not known which branch has run.
-            done.results[0].value;
-            // @ts-expect-error A value is not a number.
-            await db.put("a", 5);
-            // @ts-expect-error The key may be absent.
-            (await db.get("a")).text;"""
-        with contextlib.ExitStack() as stack:
-            folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
-            shutil.copytree(PACKAGE, folder / "holdfast/clients/javascript")
-            run("chmod", "-R", "u+w", folder)
-            (folder / "package.json").write_text('{"type": "module"}', "utf-8")
-            offline = {
-                **os.environ,
-                "npm_config_offline": "true",
-                "npm_config_audit": "false",
-                "npm_config_update_notifier": "false",
-                "npm_config_cache": str(folder / "cache"),
-            }
-            (commands,) = blocks("docs/clients/javascript.md", "Install")
-            self.assertIn(commands, blocks("clients/javascript/README.md", "Holdfast for JavaScript and TypeScript"))
-            run("bash", "-ec", commands, cwd=folder, env={**offline, "HOME": str(folder)})
-            self.assertTrue(
-                (folder / f"holdfast-{version}.tgz").exists(), "package.json needs the version of configure.ac"
-            )
-            self.assertEqual([path.name for path in folder.glob("node_modules/[!.]*")], ["holdfast"])
-
-            (folder / "readme.ts").write_text(program + mistakes, "utf-8")
-            (folder / "required.cts").write_text(
-                'import { Client } from "holdfast"; void new Client().get("a");', "utf-8"
-            )
-            run(
-                "tsc",
-                "--strict",
-                "--noEmit",
-                "--skipDefaultLibCheck",
-                "--target",
-                "es2022",
-                "--module",
-                "node16",
-                "readme.ts",
-                "required.cts",
-                cwd=folder,
-            )
-            (folder / "readme.js").write_text(program, "utf-8")
-            cluster = stack.enter_context(Cluster(1))
-            cluster.wait_ready()
-            printed = run("node", "readme.js", cwd=folder, env=cluster.client_environment())
-            self.assertEqual(
-                printed.splitlines()[:7],
-                ["red", "1n [ 'app/colour', 'app/visits' ]", "[ 'app/' ]", "1", "mine", "30n", "30n"],
-            )
-
-            (folder / "package.json").write_text("{}", "utf-8")
-            (folder / "client.test.js").write_text(JEST_TEST, "utf-8")
-            run(
-                npm.package("jest", "29.7.0") + "/bin/jest.js",
-                "--no-cache",
-                "client.test.js",
-                cwd=folder,
-                env=cluster.client_environment(),
-            )
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The commands and programs of docs/clients print what the pages show, and the example of libholdfast(3) works.
 
-tests/client/test_python.py and test_javascript.py run the two sections named "Install"."""
+tests/client/test_python_package.py and test_javascript_package.py run the two sections named "Install"."""
 
 import glob
 import os
