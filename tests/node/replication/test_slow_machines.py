@@ -1,20 +1,27 @@
-"""With default flags a cluster works on slow disks and over long distances, and only a disk that is far worse than
-the others costs its node the leadership.
+"""Nodes measure how long real flushes and round trips take, and adapt their timeouts.  Only a disk that is far worse
+than the others costs its node the leadership.
 
-HOLDFAST_FLUSH_MS: how slow (200; 1000 in check-long)."""
+Each flush or round trip here takes longer than the longest election timeout.  If that alone caused elections or alarms,
+no write would ever pass without one.  A node that waits for a processor rightly causes them too, so the clients try
+again until one write does.  tests/node/health/test_latency.c counts the terms, in virtual time.
+
+HOLDFAST_FLUSH_MS: how slow (750; 2000 in check-long)."""
 
 import concurrent.futures
 import contextlib
 import http.client
-import os
 import unittest
 
 from support import disk_faults, ram_disk
 from support.chaos_cluster import ChaosCluster
-from support.cluster import DEFAULT_TIMEOUTS, INSTRUMENTATION, env_int, main, wait_for
+from support.cluster import DEFAULT_TIMEOUTS, USUAL_TIMEOUTS, env_int, main, wait_for
 from support.machine import MIB, Machine
 
-SLOW_DISK = Machine(flush_ms=env_int("HOLDFAST_FLUSH_MS", 200))
+# A slow disk does not extend the time that a follower waits for a heartbeat.  So these timeouts tolerate the same
+# stalls of a process as the usual ones, and the disks are slower still.
+NARROW_TIMEOUTS = USUAL_TIMEOUTS | {"HOLDFAST_ELECTION_TIMEOUT": "600-700ms"}
+SLOW_DISK = Machine(flush_ms=env_int("HOLDFAST_FLUSH_MS", 750))
+DISTANT = Machine(round_trip_ms=400)
 
 setUpModule = ram_disk.use_in_module
 
@@ -23,69 +30,70 @@ def default_cluster(*arguments, **options):
     return ChaosCluster(*arguments, environment=DEFAULT_TIMEOUTS, **options)
 
 
-def stalls(cluster):
-    return sum(node.log().count("the disk is not responding") for node in cluster.nodes)
-
-
-def takes_write(node):
+def takes_write(node, value=b""):
     with contextlib.suppress(OSError, http.client.HTTPException):
-        return node.put("probe", b"").status == 200
+        return node.put(node.name, value).status == 200
     return False
 
 
+def expect_service(cluster, value=b""):
+    """One client at each node, all at once."""
+
+    def disturbances(node):
+        return node.status()["term"], node.log().count("the disk is not responding")
+
+    def serves_undisturbed(node):
+        before = disturbances(node)
+        return takes_write(node, value) and node.get(node.name).body == value and disturbances(node) == before
+
+    def client(node):
+        wait_for(f"{node.name} serves a write and a read in one term, with no alarm", lambda: serves_undisturbed(node))
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(client, cluster.nodes))
+
+
+def expect_measured(cluster, figure, at_least_ms):
+    def has_measured():
+        takes_write(cluster.nodes[0])  # a node forgets the latency of an idle disk
+        return all(node.status()[figure] >= 1000 * at_least_ms for node in cluster.nodes)
+
+    wait_for(f"all nodes report {figure} of at least {at_least_ms} ms", has_measured)
+
+
+def expect_failover(cluster):
+    cluster.wait_leader().kill()
+    wait_for("the others take a write", lambda: takes_write(cluster.running()[0]))
+
+
 class SlowMachines(unittest.TestCase):
-    def keeps_its_leader(self, cluster, writes=1, value=b"v"):
-        """Concurrent clients write and read at each node.  A busy test machine may cause an election of its own."""
-
-        def client(number):
-            node = cluster.nodes[number % len(cluster.nodes)]
-            statuses = [node.put(f"{number}/{i}", value).status for i in range(writes)]
-            return {*statuses, node.get(f"{number}/0").status}
-
-        def undisturbed():
-            before = cluster.nodes[0].status()["term"]
-            with concurrent.futures.ThreadPoolExecutor(6) as pool:
-                statuses = set().union(*pool.map(client, range(6)))
-            return statuses == {200} and cluster.nodes[0].status()["term"] == before
-
-        wait_for("all requests succeed in one term", undisturbed)
-
-    def fails_over(self, cluster):
-        leader = cluster.wait_leader()
-        term = leader.status()["term"]
-        leader.kill()
-        survivor = cluster.running()[0]
-        wait_for("the others take a write", lambda: takes_write(survivor))
-        self.assertLess(survivor.status()["term"], term + 10, "elections do not time out one after another")
-
     def test_one_node_serves_on_a_slow_disk(self):
         with default_cluster(1) as cluster:
             cluster.wait_ready()
             cluster.set_machine(SLOW_DISK)
-            self.keeps_its_leader(cluster)
-            self.assertEqual(stalls(cluster), 0)
+            expect_service(cluster)
 
     def test_three_nodes_serve_and_fail_over_on_slow_disks(self):
-        with default_cluster(3) as cluster:
+        with ChaosCluster(3, environment=NARROW_TIMEOUTS) as cluster:
             cluster.wait_ready()
             cluster.set_machine(SLOW_DISK)
-            self.keeps_its_leader(cluster)
-            self.fails_over(cluster)
+            expect_service(cluster)
+            expect_measured(cluster, "log_write_us", 0.9 * SLOW_DISK.flush_ms)
+            expect_failover(cluster)
 
     def test_distant_members_bootstrap_serve_and_fail_over(self):
-        with default_cluster(3, machine=Machine(round_trip_ms=280)) as cluster:
+        with default_cluster(3, machine=DISTANT) as cluster:
             cluster.wait_ready()
-            self.keeps_its_leader(cluster)
-            self.fails_over(cluster)
+            expect_service(cluster)
+            expect_measured(cluster, "majority_round_trip_us", 0.9 * DISTANT.round_trip_ms)
+            expect_failover(cluster)
 
     def test_saturated_disks_slow_the_clients_down_without_elections(self):
-        # A value occupies a disk for a sixth of a second in every build.  Under ThreadSanitizer the values are
-        # smaller and the disks slower, because handling a few MiB there takes longer than an election timeout.
-        disk_mib_s = 1 if b"tsan" in INSTRUMENTATION else 6
-        with default_cluster(3) as cluster:
+        """Each value occupies a disk for a second."""
+        with ChaosCluster(3, environment=NARROW_TIMEOUTS) as cluster:
             cluster.wait_ready()
-            cluster.set_machine(Machine(disk_mib_s=disk_mib_s))
-            self.keeps_its_leader(cluster, writes=2, value=os.urandom(disk_mib_s * MIB // 6))
+            cluster.set_machine(Machine(disk_mib_s=1))
+            expect_service(cluster, bytes(MIB))
 
     def test_one_hung_disk_costs_its_node_the_leadership(self):
         with default_cluster(3) as cluster:
