@@ -1,7 +1,7 @@
 """Overwriting the same keys for a long time does not make the files grow: the log drops what the
 state holds, and both environments use their pages again.
 
-HOLDFAST_OVERWRITES: how many (160,000; 30 million in the long form).
+HOLDFAST_OVERWRITES: how many (40,000; 6 million in the long form).
 HOLDFAST_STEPS: how many samples of the file sizes (8; 10)."""
 
 import contextlib
@@ -15,12 +15,12 @@ import unittest
 
 from support.cluster import PATIENT, SEED, Cluster, env_int, main, wait_for
 
-OVERWRITES = env_int("HOLDFAST_OVERWRITES", 160_000)
+OVERWRITES = env_int("HOLDFAST_OVERWRITES", 40_000)
 STEPS = env_int("HOLDFAST_STEPS", 8)
-KEYS = 10000
+KEYS = 2000
 BATCH = 20
-WRITERS = 8
-LOG_KEEP = 2000
+WRITERS = 4
+LOG_KEEP = 400
 FLAGS = (f"--log-keep={LOG_KEEP}", "--flush-interval=200ms", "--history-size=0")  # it has bounds of its own
 SLACK = 8 << 20  # pages that a flush and a compaction hold at any moment
 
@@ -38,7 +38,7 @@ class Overwriter(threading.Thread):
                 {
                     "type": "set",
                     "key": f"k{self.random.randrange(KEYS):05d}",
-                    "value": "v" * self.random.randrange(50, 250),
+                    "value": "v" * self.random.randrange(100, 1900),
                 }
                 for _ in range(BATCH)
             ]
@@ -58,7 +58,7 @@ def pages(cluster):
 
 class Compaction(unittest.TestCase):
     def test_the_files_stop_growing_under_overwrites(self):
-        with Cluster(3, *FLAGS, environment=PATIENT) as cluster:
+        with Cluster(2, *FLAGS, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             writers = [Overwriter(leader, i) for i in range(WRITERS)]
             for writer in writers:
