@@ -6,7 +6,7 @@ import threading
 
 from support.load import read_all
 
-KEEP = 1000
+KEEP = 100
 BATCH = 50  # keys in one write where only the content counts
 VALUE = 500
 

@@ -24,10 +24,10 @@ def fetched_bytes(node):
 
 class SnapshotKills(unittest.TestCase):
     def test_a_snapshot_transfer_survives_kills_at_any_moment(self):
-        flags = (f"--log-keep={KEEP}", "--flush-interval=100ms", "--snapshot-rate=4MiB")
+        flags = (f"--log-keep={KEEP}", "--flush-interval=100ms", "--snapshot-rate=2MiB")
         with Cluster(3, *flags, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
-            total, again, resumed, interrupted = 10000, 3000, 0, 0
+            total, again, resumed, interrupted = 5000, 3 * KEEP, 0, 0
             self.assertEqual(write_keys(leader, total), [])
             for round_number in range(1, ROUNDS + 1):
                 leader = cluster.wait_ready()

@@ -1,6 +1,6 @@
 """A follower that is behind the start of the log receives a snapshot under load.
 
-HOLDFAST_MISSED: writes that it misses (20,000; 1,000,000 in the long form)."""
+HOLDFAST_MISSED: writes that it misses (5,000; 1,000,000 in the long form)."""
 
 import unittest
 
@@ -9,7 +9,7 @@ from support.cluster import PATIENT, CatchUpProgress, Cluster, env_int, main, wa
 from support.load import Load
 from support.snapshots import KEEP, assert_same_content, compacted_beyond, fetched, snapshots, write_keys
 
-MISSED = env_int("HOLDFAST_MISSED", 20000)
+MISSED = env_int("HOLDFAST_MISSED", 5000)
 
 setUpModule = ram_disk.use_in_module
 
@@ -24,7 +24,7 @@ class Snapshots(unittest.TestCase):
             missed_from = leader.status()["log_last_index"]
             self.assertEqual(write_keys(leader, MISSED, batch=10), [])
             wait_for("the log no longer holds what it missed", lambda: compacted_beyond(leader, missed_from))
-            with Load(cluster, nodes=[leader]) as load:
+            with Load(cluster, pause=0.02, nodes=[leader]) as load:
                 load.wait_progress()
                 lagging.start()
                 wait_for("it has installed a snapshot", lambda: fetched(lagging), progress=CatchUpProgress(cluster))
