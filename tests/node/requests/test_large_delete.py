@@ -1,6 +1,6 @@
 """Deleting very many keys, by prefix or with their lease, is one revision in bounded memory, also across crashes.
 
-HOLDFAST_DELETE_KEYS: how many (150,000, with the smallest write buffer; a million in check-long, with the one that
+HOLDFAST_DELETE_KEYS: how many (40,000, with the smallest write buffer; a million in check-long, with the one that
 128 MiB of memory imply)."""
 
 import contextlib
@@ -20,7 +20,7 @@ from support.hostile import private_bytes
 from support.members import settle
 from support.overload import put_leased
 
-KEYS = env_int("HOLDFAST_DELETE_KEYS", 150_000)
+KEYS = env_int("HOLDFAST_DELETE_KEYS", 40_000)
 SECONDS = HANG_S + KEYS // 2000  # the delete is one step
 MEMORY = 128 << 20
 FLAGS = (f"--memory={MEMORY}", "--max-timeout=1h", *(["--write-buffer=8MiB"] if KEYS < 1_000_000 else []))

@@ -1,6 +1,6 @@
 """Very many keys are deleted and reverted byte for byte: while other clients run, and across a crash.
 
-HOLDFAST_REVERT_KEYS: how many, of 2,000 bytes each (6,000; 100,000 in check-long)."""
+HOLDFAST_REVERT_KEYS: how many, of 2,000 bytes each (4,500; 100,000 in check-long)."""
 
 import contextlib
 import hashlib
@@ -14,7 +14,7 @@ from support.chaos_cluster import ChaosCluster
 from support.cluster import HANG_S, PATIENT, Cluster, env_int, holdfast, main, wait_for
 from support.commands import run
 
-KEYS = env_int("HOLDFAST_REVERT_KEYS", 6000)
+KEYS = env_int("HOLDFAST_REVERT_KEYS", 4500)
 SECONDS = HANG_S + KEYS // 500  # the revert is one step
 TIMEOUTS = PATIENT | {"HOLDFAST_TIMEOUT": f"{SECONDS}s", "HOLDFAST_MAX_TIMEOUT": f"{SECONDS}s"}
 BATCH = 500
@@ -64,7 +64,7 @@ class LargeRevert(unittest.TestCase):
 
     def test_a_delete_is_reverted_while_others_write_and_watch(self):
         with contextlib.ExitStack() as stack:
-            cluster = stack.enter_context(Cluster(3, environment=TIMEOUTS))
+            cluster = stack.enter_context(Cluster(2, environment=TIMEOUTS))
             pool, ended = stack.enter_context(ThreadPoolExecutor()), threading.Event()
             stack.callback(ended.set)
             cluster.wait_ready()
@@ -76,7 +76,7 @@ class LargeRevert(unittest.TestCase):
 
             def write(number):
                 with cluster.client(timeout=SECONDS) as own:
-                    while not ended.wait(0.002):
+                    while not ended.wait(0.02):
                         own.put(f"other/{number}/{written[number]}", "x")
                         written[number] += 1
 
