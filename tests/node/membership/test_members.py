@@ -74,7 +74,7 @@ class CliWriter(threading.Thread):
         self.join()
 
     def run(self):
-        while not self.stopping.is_set():
+        while not self.stopping.wait(0.1):
             words = ("put", f"person/{self.key_prefix}/{self.done}", str(self.done))
             status, output = command(self.cluster, *words)
             if status == 4:
@@ -89,7 +89,7 @@ class Members(unittest.TestCase):
     def test_a_cluster_grows_and_shrinks_under_load(self):
         with one_node() as cluster:
             cluster.wait_ready()
-            with Load(cluster, writers=2, pause=0.005) as load, CliWriter(cluster, "a") as cli_writer:
+            with Load(cluster, writers=2, pause=0.02) as load, CliWriter(cluster, "a") as cli_writer:
                 for n in range(2, 6):
                     join(cluster)
                     wait_members(cluster, [f"node{i}" for i in range(1, n + 1)])

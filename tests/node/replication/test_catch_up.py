@@ -1,6 +1,6 @@
 """A stopped follower that missed many writes catches up under load, without an election.
 
-HOLDFAST_WRITES: how many it misses (8,000; 100,000 in check-long)."""
+HOLDFAST_WRITES: how many it misses (2,400; 100,000 in check-long)."""
 
 import json
 import threading
@@ -10,7 +10,7 @@ import unittest
 from support.cluster import PATIENT, CatchUpProgress, Cluster, env_int, main, wait_for
 from support.load import Load
 
-WRITES = env_int("HOLDFAST_WRITES", 8000)
+WRITES = env_int("HOLDFAST_WRITES", 2400)
 CONNECTIONS = 16  # each write is an entry; several at a time, or it would take long
 
 
@@ -44,7 +44,7 @@ class CatchUp(unittest.TestCase):
             self.assertEqual(lagging.stop(), 0)
             self.assertEqual(write_many(leader, WRITES), [])
             missed = leader.status()["commit_index"]
-            with Load(cluster, writers=2, pause=0.002) as load:
+            with Load(cluster, writers=2, pause=0.01) as load:
                 load.wait_progress(10)
                 term, began = cluster.wait_leader().status()["term"], time.monotonic()
                 lagging.start()

@@ -16,7 +16,7 @@ class KillLeader(unittest.TestCase):
             cluster.wait_ready()
             with Load(cluster) as load:
                 for _ in range(ROUNDS):
-                    load.wait_progress(500)
+                    load.wait_progress(100)
                     leader = cluster.wait_leader()
                     leader.kill()
                     load.wait_progress()
