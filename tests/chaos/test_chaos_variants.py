@@ -29,7 +29,7 @@ class Chaos(unittest.TestCase):
         """Proves that a power loss here loses what was not flushed.  A run ends at its first problem, and a timeout or
         a crash on the damaged files does not prove that."""
         for seed in range(SEED, SEED + 5):
-            problems = chaos.execute(3, 8, seed, (chaos_faults.PowerAll,), lying=True, keep=False)
+            problems = chaos.execute(3, 8, seed, (chaos_faults.PowerAll,), lying=True, keep=False, options=[], rate=100)
             self.assertTrue(problems, "all nodes lost flushed data, and the checker missed it")
             if any(map(LOST_DATA.search, problems)):
                 return

@@ -2,7 +2,8 @@
 killed and links are cut.  The history must be linearizable, and the cluster as asked.
 
 HOLDFAST_MEMBER_ROUNDS: rounds of add, promote, remove (3; 30 in scripts/search).
-HOLDFAST_MEMBER_REPLACEMENTS: dead nodes that are replaced by one command (2; 20)."""
+HOLDFAST_MEMBER_REPLACEMENTS: dead nodes that are replaced by one command (2; 10).
+HOLDFAST_MEMBER_RATE: answered requests a second (100; 0, which is no limit)."""
 
 import contextlib
 import http.client
@@ -20,8 +21,9 @@ from support.cluster import SEED, env_int, main, wait_for
 
 ROUNDS = env_int("HOLDFAST_MEMBER_ROUNDS", 3)
 REPLACEMENTS = env_int("HOLDFAST_MEMBER_REPLACEMENTS", 2)
-LOG_KEEP = 300
-ANSWERS_PER_STEP = 300
+RATE = env_int("HOLDFAST_MEMBER_RATE", 100)
+LOG_KEEP = round(300 / chaos.slowdown(RATE))
+ANSWERS_PER_STEP = 300 / chaos.slowdown(RATE)
 
 setUpModule = ram_disk.use_in_module
 
@@ -230,7 +232,7 @@ class MembershipRounds(unittest.TestCase):
     def test_membership_changes_stay_linearizable_under_kills_and_partitions(self):
         cluster = chaos.cluster_for(3, 6, LOG_KEEP)
         cluster.extra += ("--http-threads=0",)  # a thread that waits for a processor would separate two changes at once
-        problems = chaos.execute_on(cluster, lambda cluster: Rounds(cluster, 0, SEED, (), short_log=True))
+        problems = chaos.execute_on(cluster, lambda cluster: Rounds(cluster, 0, SEED, (), short_log=True, rate=RATE))
         self.assertEqual(problems, [])
 
 
