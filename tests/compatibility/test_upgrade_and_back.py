@@ -39,7 +39,9 @@ class LoadedCluster(Cluster):
     client_headers = {}
 
     def __init__(self, n, witness):
-        super().__init__(n, "--log-keep=10", "--flush-interval=100ms", witness=witness)
+        # The log must outlast a restart.  A leader that is replaced just after it has sent a snapshot keeps its log for
+        # twenty election timeouts, and transfer_snapshot would have to wait for that.
+        super().__init__(n, "--log-keep=100", "--flush-interval=100ms", witness=witness)
         self.slots = self.nodes
 
     def serving(self):
