@@ -260,7 +260,7 @@ class CopiedValues(Configured):
 
 class FullStorage(unittest.TestCase):
     def test_a_warning_comes_first_and_no_node_blames_the_quota(self):
-        with Cluster(3, "--state-map-size=64MiB", "--quota=64MiB", environment=PATIENT) as cluster:
+        with Cluster(2, "--state-map-size=64MiB", "--quota=64MiB", environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             warnings = [leader.status()["space"]["low"]]
             while put(leader, f"q/{len(warnings)}", 500_000).status == 200:
