@@ -141,10 +141,7 @@ REST = {
     "releaseLock": [lambda f: repeatable(lock_release(f))],
     "addMember": [lambda f: body(raft_addr=LEARNER, learner=True)],
     "removeMember": [lambda f: {"path": {"member": f.learner()}}],
-    "promoteMember": [
-        lambda f: {"path": {"member": f.leader_node.name}},
-        lambda f: {"path": {"member": f.learner()}, "expect": 409},
-    ],  # the leader has not heard from it
+    "promoteMember": [lambda f: {"path": {"member": f.leader_node.name}}],
     "replaceMember": [replacement],
     "transferLeadership": [lambda f: body(to=f.leader_node.name)],
     "finalizeUpgrade": [plain],
@@ -225,6 +222,10 @@ def login(f):
     }
 
 
+def leader_id(f):
+    return int(f.ask("GET", "/status")["id"], 16)
+
+
 def user(f):
     return body(name=f.user(), options={})
 
@@ -261,9 +262,9 @@ ETCD = {
     "MemberRemove": [lambda f: body(ID=int(f.learner(), 16), peerURLs=["http://" + LEARNER])],
     "MemberUpdate": [lambda f: body(ID=int(f.learner(), 16), peerURLs=["http://" + LEARNER])],
     "MemberPromote": [
-        lambda f: {**body(ID=int(f.learner(), 16), peerURLs=["http://" + LEARNER]), "expect": FAILED_PRECONDITION}
-    ],  # the leader says that it is not in sync
-    "MoveLeader": [lambda f: body(targetID=int(f.ask("GET", "/status")["id"], 16))],
+        lambda f: {**body(ID=leader_id(f), peerURLs=["http://" + LEARNER]), "expect": FAILED_PRECONDITION}
+    ],  # it is no learner
+    "MoveLeader": [lambda f: body(targetID=leader_id(f))],
     "Downgrade": [lambda f: {"expect": FAILED_PRECONDITION}],
     "Authenticate": [login],
     "UserAdd": [
@@ -307,6 +308,11 @@ ETCD = {
         ],
         [plain],
     ),
+}
+# The leader refuses these only after it has waited eight seconds for the learner to answer.  So they are not varied.
+REFUSED_LATE = {
+    "promoteMember": lambda f: {"path": {"member": f.learner()}, "expect": 409},
+    "MemberPromote": lambda f: {**body(ID=int(f.learner(), 16)), "expect": FAILED_PRECONDITION},
 }
 # After these, the fixture restores the members and the leader.
 CHANGE_MEMBERS = {

@@ -7,6 +7,7 @@ follower; with HOLDFAST_ROUTES_ON_BOTH (check-long) to both."""
 
 import base64
 import collections
+import concurrent.futures
 import contextlib
 import http.client
 import http.server
@@ -33,7 +34,7 @@ from route_fields import (
     variations,
     vary,
 )
-from route_requests import CHANGE_MEMBERS, ETCD, LEARNER, REST, USE_NOTHING_UP
+from route_requests import CHANGE_MEMBERS, ETCD, LEARNER, REFUSED_LATE, REST, USE_NOTHING_UP
 
 from support import grpc_client, ram_disk
 from support.cluster import PATIENT, main, wait_for
@@ -389,6 +390,18 @@ class Walk(unittest.TestCase):
         for location, value in changes:
             self.send(client, describe(where, location, value), operation, vary(base, location, value))
 
+    def try_at_once(self, fixture, operation, request, nodes, transports):
+        """Sends the request to each node by each transport, all at the same time."""
+
+        def status(node, transport):
+            with contextlib.closing(transport(node, fixture.token)) as client:
+                return self.send(client, f"{operation.name} by {transport.__name__}", operation, request).status
+
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            statuses = [pool.submit(status, *way) for way in itertools.product(nodes, transports)]
+        self.assertEqual({each.result() for each in statuses}, {request["expect"]}, operation.name)
+        fixture.clean_up(operation)
+
     def try_operation(self, fixture, operation, makers, identities):
         transports = [Rest] if operation.message is None else [Grpc, Gateway] if operation.gateway else [Grpc]
         nodes = {
@@ -408,6 +421,8 @@ class Walk(unittest.TestCase):
                         self.try_as_root(fixture, client, where, operation, makers[i], changes)
                     else:
                         self.try_as_other(client, where, operation, bases[i], changes)
+        if operation.name in REFUSED_LATE:
+            self.try_at_once(fixture, operation, REFUSED_LATE[operation.name](fixture), nodes.values(), transports)
 
     def try_all(self, fixture, identities):
         self.assertLessEqual(
