@@ -54,27 +54,28 @@ setUpModule = ram_disk.use_in_module
 # ---- three ways to send a request
 
 
+def map_once(function, elements):
+    """A long array repeats one element, which is converted only once."""
+    distinct = {id(element): element for element in elements}
+    results = {identity: function(element) for identity, element in distinct.items()}
+    return [results[id(element)] for element in elements]
+
+
 def with_base64(tree, encode=False):
     if isinstance(tree, dict):
         return {name: with_base64(value, encode or name.endswith("_b64")) for name, value in tree.items()}
     if isinstance(tree, list):
-        return [with_base64(value) for value in tree]
+        return map_once(with_base64, tree)
     return base64.b64encode(tree.encode("latin-1")).decode() if encode else tree
 
 
-def convert(message, tree, scalar):
-    def one(kind, value):
-        return convert(kind, value, scalar) if isinstance(value, dict) else scalar(kind, value)
-
-    types = grpc_client.TYPES[message]
-    return {
-        name: (
-            [one(types[name].type, element) for element in value]
-            if isinstance(value, list)
-            else one(types[name].type, value)
-        )
-        for name, value in tree.items()
-    }
+def convert(kind, tree, finish):
+    """Replaces each scalar and then each message with finish(its type, its value)."""
+    if isinstance(tree, list):
+        return map_once(lambda element: convert(kind, element, finish), tree)
+    if isinstance(tree, dict):
+        tree = {name: convert(grpc_client.TYPES[kind][name].type, value, finish) for name, value in tree.items()}
+    return finish(kind, tree)
 
 
 def grpc_reply(code, text):
@@ -139,10 +140,10 @@ class Rest:
 
 class Gateway(Rest):
     def send(self, operation, request, wait_for_leader=False):
-        def scalar(kind, value):
+        def for_json(kind, value):
             return with_base64(value, True) if kind == "bytes" else value
 
-        content = json.dumps(convert(operation.message, request.get("body", {}), scalar))
+        content = json.dumps(convert(operation.message, request.get("body", {}), for_json))
         if operation.name == "Watch":
             content += '{"create_request":{"start_revision":-1}}'  # so that there is always a response
         headers = {"Grpc-Metadata-" + name: value for name, value in request.get("headers", {}).items()}
@@ -174,12 +175,14 @@ class Grpc:
         self.channel.close()
 
     def send(self, operation, request, wait_for_leader=False):
-        def scalar(_kind, value):
+        def encoded(kind, value):
+            if isinstance(value, dict):
+                return grpc_client.encode(kind, value)
             return value.encode("latin-1") if isinstance(value, str) else value
 
         method = grpc_client.Method(operation.path, operation.message, None)
         stream = self.channel.open(method, **{**self.credential, **request.get("headers", {})})
-        stream.send(**convert(operation.message, request.get("body", {}), scalar))
+        stream.send_bytes(grpc_client.prefixed(convert(operation.message, request.get("body", {}), encoded)))
         if operation.name == "Watch":
             stream.send(create_request={"start_revision": -1})
         stream.end()
@@ -212,11 +215,11 @@ class Collector(http.server.BaseHTTPRequestHandler):
 
 
 class Fixture(SecureCluster):
-    """A cluster with all features or none, and what requests need in it."""
+    """A leader and a follower with all features or none, and what requests need in them."""
 
     def __init__(self, secure):
         super().__init__(
-            3, lambda node: self.features(node) if secure else [], "--history-size=16MiB", environment=PATIENT
+            2, lambda node: self.features(node) if secure else [], "--history-size=16MiB", environment=PATIENT
         )
         self.everything = secure
         self.leader_node = self.node = self.admin = self.lease = self.guest = self.collector = None
@@ -442,7 +445,7 @@ class Walk(unittest.TestCase):
         finally:
             print("\n".join(self.faults), file=sys.stderr)
         print(f"{self.sent} requests ", end="", file=sys.stderr)
-        self.assertEqual([node.stop() for node in fixture.nodes], [0, 0, 0], "the nodes exit cleanly, without leaks")
+        self.assertEqual([node.stop() for node in fixture.nodes], [0, 0], "the nodes exit cleanly, without leaks")
         self.assertEqual(len(self.faults), 0, "no answer is wrong (see above)")
 
 
