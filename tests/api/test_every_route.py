@@ -2,8 +2,10 @@
 """Every REST route and every gRPC method, with each field empty, at its limit and above it.
 
 The tables in the sources say what there is (route_fields.py), and route_requests.py has valid requests for each.  One
-field at a time is varied.  HOLDFAST_ROUTES=REGEX selects operations by name.  Each variation goes to the leader or to a
-follower; with HOLDFAST_ROUTES_ON_BOTH (check-long) to both."""
+field at a time is varied.  HOLDFAST_ROUTES=REGEX selects operations by name.  `share_of` spreads the variations over
+nodes and transports; with HOLDFAST_ROUTES_ON_BOTH (check-long) each takes every way.
+
+This file sends the REST requests to a cluster with all features.  The other test_every_route_*.py send the rest."""
 
 import base64
 import collections
@@ -347,6 +349,21 @@ def describe(where, location, value):
     return f"{where}, {'.'.join(map(str, location))} {value.label}"
 
 
+def share_of(changes, fixture, identity, role, transport, n_transports):
+    """The variations that an identity sends to one node by one transport."""
+    if ON_BOTH:
+        return changes
+    # The other node takes the other half.  In the other cluster, and by the other transport, the halves are swapped.
+    changes = changes[(role == "leader") ^ fixture.everything ^ (transport is Gateway) :: 2]
+    if identity == "root" or not fixture.everything:
+        return changes
+    if n_transports == 2:  # the guest sends it by one transport, and the anonymous client by the other
+        return changes[(identity == "guest") ^ (transport is Gateway) :: 2]
+    if transport is Rest and identity == "anonymous":  # it is refused before its body is parsed
+        return [(location, value) for location, value in changes if location[0] != "body"]
+    return [(location, value) for location, value in changes if location != ("size",)]  # as for root
+
+
 class Walk(unittest.TestCase):
     def setUp(self):
         self.faults, self.sent = [], 0
@@ -418,8 +435,7 @@ class Walk(unittest.TestCase):
             with contextlib.closing(transport(fixture.node, identities[identity])) as client:
                 for i, changes in enumerate(all_changes):
                     where = f"{operation.name} #{i + 1} by {transport.__name__}, {identity} at the {role}"
-                    if not ON_BOTH:  # the other cluster, and the other transport, take the other half
-                        changes = changes[(role == "leader") ^ fixture.everything ^ (transport is Gateway) :: 2]
+                    changes = share_of(changes, fixture, identity, role, transport, len(transports))
                     if identity == "root" or not fixture.everything:
                         self.try_as_root(fixture, client, where, operation, makers[i], changes)
                     else:
@@ -427,12 +443,12 @@ class Walk(unittest.TestCase):
         if operation.name in REFUSED_LATE:
             self.try_at_once(fixture, operation, REFUSED_LATE[operation.name](fixture), nodes.values(), transports)
 
-    def try_all(self, fixture, identities):
+    def try_all(self, fixture, identities, names):
         self.assertLessEqual(
             set(fixture.ask("GET", "/")["routes"]), set(routes()), "all rows of routes.c are understood"
         )
         operations = [*rest_operations(fixture.ask("GET", "/openapi.json")), *etcd_operations()]
-        requests = {**REST, **ETCD}
+        requests = REST | ETCD
         self.assertEqual(
             {operation.name for operation in operations},
             set(requests),
@@ -440,7 +456,7 @@ class Walk(unittest.TestCase):
         )
         try:
             for operation in sorted(operations, key=lambda one: one.name not in ("backup", "Snapshot")):  # while small
-                if SELECTED.search(operation.name):
+                if operation.name in names and SELECTED.search(operation.name):
                     self.try_operation(fixture, operation, requests[operation.name], identities)
         finally:
             print("\n".join(self.faults), file=sys.stderr)
@@ -448,15 +464,18 @@ class Walk(unittest.TestCase):
         self.assertEqual([node.stop() for node in fixture.nodes], [0, 0], "the nodes exit cleanly, without leaks")
         self.assertEqual(len(self.faults), 0, "no answer is wrong (see above)")
 
-
-class AllFeatures(Walk):
-    def test_all_routes_work_with_tls_auth_audit_tracing_and_threads(self):
+    def try_with_all_features(self, names):
         with Fixture(True) as fixture:
             fixture.prepare()
-            self.try_all(fixture, {"guest": fixture.guest, "anonymous": None, "root": fixture.token})
+            self.try_all(fixture, {"guest": fixture.guest, "anonymous": None, "root": fixture.token}, names)
             self.assertGreater(Collector.received, 0, "spans were sent")
             with open(fixture.leader_node.file("audit"), encoding="utf-8") as audit:
                 self.assertTrue([json.loads(line) for line in audit], "the audit log has lines, all of them JSON")
+
+
+class AllFeatures(Walk):
+    def test_all_routes_work_with_tls_auth_audit_tracing_and_threads(self):
+        self.try_with_all_features(REST)
 
 
 if __name__ == "__main__":

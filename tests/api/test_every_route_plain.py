@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""The requests of test_every_route.py, to a cluster without optional features.  Both are long, so they run side by
-side."""
+"""The requests of test_every_route.py, to a cluster without optional features."""
 
+from route_requests import ETCD, REST
 from test_every_route import Fixture, Walk
 
 from support import ram_disk
@@ -14,7 +14,7 @@ class NoFeatures(Walk):
     def test_all_routes_work_without_optional_features(self):
         with Fixture(False) as fixture:
             fixture.prepare()
-            self.try_all(fixture, {"anonymous": None})
+            self.try_all(fixture, {"anonymous": None}, REST | ETCD)
 
 
 if __name__ == "__main__":
