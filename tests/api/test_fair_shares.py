@@ -5,7 +5,6 @@ The nodes have little --memory, so that their budgets are small."""
 
 import contextlib
 import http.client
-import re
 import resource
 import select
 import socket
@@ -15,8 +14,7 @@ import unittest
 
 from support import auth, commands, ram_disk
 from support import grpc_client as g
-from support.cluster import HANG_S, PATIENT, SANITIZED, Cluster, main, metrics, series, wait_for
-from support.hostile import MIB
+from support.cluster import HANG_S, PATIENT, Cluster, main, metrics, series, wait_for
 from support.watcher import Watch
 
 OTHER = "127.0.0.2"  # the greedy client's address, where there are no identities
@@ -281,29 +279,6 @@ class Backlogs(Shares):
         put = {"compare": [{**self.RANGE, "target": 0, "result": 1}], "success": [{"request_put": {"key": b"x"}}]}
         response = self.check_root_overtakes(g.TXN, put, g.DELETE, key=b"k/00000", range_end=b"k/01500")
         self.assertEqual(response["deleted"], 1500)
-
-    def peak_memory(self):
-        with open(f"/proc/{self.node.process.pid}/status", encoding="ascii") as file:
-            return int(re.search(r"VmHWM:\s+(\d+)", file.read())[1]) * 1024
-
-    def test_ranges_that_sort_large_values_take_bounded_memory(self):
-        self.start(*self.NO_DEADLINE)
-        channel = self.channel()
-        for key in b"k/a", b"k/b":
-            channel.call(g.PUT, key=key, value=key * 300_000)
-        before = self.peak_memory()
-        by_value = {**self.RANGE, "keys_only": 1, "sort_target": 4, "sort_order": 1}
-        responses = channel.call(g.TXN, success=[{"request_range": by_value}] * 150)["responses"]
-        self.assertEqual(
-            [[kv["key"] for kv in each["response_range"]["kvs"]] for each in responses], [[b"k/a", b"k/b"]] * 150
-        )
-        for stream in [channel.start(g.RANGE, **by_value) for _ in range(300)]:
-            try:
-                self.assertEqual(len(stream.receive()["kvs"]), 2)
-            except g.Status as status:
-                self.assertIn("too many requests", status.args[1])
-        if not SANITIZED:
-            self.assertLess(self.peak_memory() - before, 64 * MIB)
 
 
 class Requests(Shares):

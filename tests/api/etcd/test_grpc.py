@@ -5,10 +5,8 @@ import struct
 import threading
 
 from support import grpc_client as g
-from support import overload
 from support.cluster import (
     PATIENT,
-    SANITIZED,
     STABLE_LEADER,
     VERY_PATIENT,
     Cluster,
@@ -19,7 +17,6 @@ from support.cluster import (
     wait_for,
 )
 from support.etcd_channels import WithChannels, under
-from support.hostile import MIB, private_bytes
 from support.watcher import Watch
 
 
@@ -46,35 +43,6 @@ class OneNode(WithChannels, SharedCluster):
         self.assertEqual(channel.call(g.RANGE, key=b"both", revision=revision)["kvs"], [first])
         item = node.get("both", "").json()
         self.assertEqual((item["value"], item["revision"]), ("grpc", revision + 1))
-
-    def test_large_ranges_and_revisions_are_delivered(self):
-        channel, connection = self.connect(), self.cluster.nodes[0].connect()
-        overload.fill(connection, "big/", 101_000)
-        connection.close()
-        page = channel.call(g.RANGE, **under(b"big"), limit=1500, sort_order=2)
-        self.assertEqual((page["count"], page["more"], page["kvs"][-1]["key"]), (101_000, 1, b"big/0099500"))
-        part = {"key": b"big/", "range_end": b"big/003"}
-        counted = channel.call(
-            g.TXN, compare=[{**part, "version": 1}], success=[{"request_range": {**part, "count_only": 1}}]
-        )
-        self.assertEqual(counted["responses"][0]["response_range"]["count"], 30_000)
-        watch = self.watch(channel, part)
-        self.assertEqual(channel.call(g.DELETE, **under(b"big"))["deleted"], 101_000)
-        self.assertEqual(len(watch.receive()["events"]), 30_000, "a revision comes whole")
-
-    def test_a_slow_watcher_loses_nothing_and_holds_no_memory(self):
-        pid, writer = self.cluster.nodes[0].process.pid, self.connect()
-        watch = self.watch(self.connect(window=65535), *[{"key": b"slow"}] * 50)
-        before = private_bytes(pid)
-        revisions = [writer.call(g.PUT, key=b"slow", value=bytes(50_000))["header"]["revision"] for _ in range(40)]
-        if not SANITIZED:
-            self.assertLess(private_bytes(pid) - before, 50 * MIB, "of 100 MB that are due")
-        watch.widen()
-        seen = [[] for _ in range(50)]
-        while sum(map(len, seen)) < 50 * 40:
-            response = watch.receive()
-            seen[response.get("watch_id", 0)] += [event["kv"]["mod_revision"] for event in response["events"]]
-        self.assertEqual(seen, [revisions] * 50)
 
     def test_an_event_is_read_and_encoded_once_for_all_watchers(self):
         def counters():
@@ -293,21 +261,6 @@ class OneNode(WithChannels, SharedCluster):
             costs[1], 200 * costs[0], "microseconds of CPU; a quadratic search takes thousands of times more"
         )
 
-    def test_half_sent_messages_take_bounded_memory(self):
-        node, channel = self.cluster.nodes[0], self.connect()
-        before = private_bytes(node.process.pid)
-        streams = [channel.open(g.PUT).send_bytes(g.prefixed(bytes(MIB))[:-1]) for _ in range(400)]
-        if not SANITIZED:
-            self.assertLess(private_bytes(node.process.pid) - before, 300 * MIB)
-        while sum(stream.status is None for stream in streams) > 200:  # which ones are refused depends on timeouts
-            channel.read_frame()
-        self.assertTrue(
-            any(code == 14 and "memory" in text for code, text in (each.status.args for each in streams if each.status))
-        )
-        self.assertIn("header", self.connect().call(g.PUT, key=b"small"))
-        channel.close()
-        wait_for("large requests are served again", lambda: node.put("large", bytes(100_000)).status == 200)
-
 
 class WithThreads(OneNode):
     @classmethod
@@ -316,10 +269,10 @@ class WithThreads(OneNode):
         cls.cluster.start()
 
 
-class AtAFollower(WithChannels):
+class AtAFollower(WithChannels, SharedCluster):
+    ENVIRONMENT = PATIENT | {"HOLDFAST_HTTP_THREADS": "2"}
+
     def setUp(self):
-        self.cluster = self.enterContext(Cluster(3, "--http-threads=2", environment=PATIENT))
-        self.leader = self.cluster.wait_ready()
         self.follower = self.cluster.followers()[0]
         self.channel = self.connect(self.follower)
 

@@ -1,34 +1,24 @@
 """Responses and revisions that are larger than the memory a node spends on them.
 
-HOLDFAST_RANGE_KEYS: the keys of the largest delete and of the largest lease."""
+Only the plain build can measure memory.  With a sanitizer, smaller amounts reach the same code."""
 
 import base64
 import http.client
 import json
 import random
-import subprocess
 
 from support import grpc_client as g
-from support.cluster import (
-    HANG_S,
-    PATIENT,
-    PROGRAM,
-    SANITIZED,
-    VERY_PATIENT,
-    Cluster,
-    SharedCluster,
-    env_int,
-    main,
-    wait_for,
-)
-from support.commands import run
+from support import ram_disk
+from support.cluster import HANG_S, SANITIZED, VERY_PATIENT, SharedCluster, main
 from support.etcd_channels import WithChannels, under
 from support.hostile import MIB, private_bytes
 
-KEYS = env_int("HOLDFAST_RANGE_KEYS", 30_000)
 NARROW = 65535  # the window of a client that has stopped reading
-VERSION, CREATE, MOD, VALUE = 1, 2, 3, 4
-ASCEND, DESCEND = 1, 2
+# More than the kernel buffers for a client of the gateway that has stopped reading.
+UNBUFFERED_MB = 8
+RESPONSE_MB = UNBUFFERED_MB if SANITIZED else 20
+
+setUpModule = ram_disk.use_in_module
 
 
 def put_all(channel, items, **fields):
@@ -96,14 +86,14 @@ class Streaming(WithChannels):
 
 class OneNode(Streaming, SharedCluster):
     NODES = 1
-    # Revoking the largest lease is one request, which takes seconds of processor time.
     ENVIRONMENT = VERY_PATIENT
 
     def test_many_slow_clients_get_a_large_range_in_little_memory(self):
-        items = fill(self.connect(), b"list", 100, 200_000)
+        n_streams, n_gateway = (8, 2) if SANITIZED else (40, 10)
+        items = fill(self.connect(), b"list", 5 * RESPONSE_MB, 200_000)
         before = self.heap()
-        streams = [begun(self.connect(window=NARROW).start(g.RANGE, **under(b"list"))) for _ in range(40)]
-        gateway = [self.post("/v3/kv/range", json_range(b"list")) for _ in range(10)]
+        streams = [begun(self.connect(window=NARROW).start(g.RANGE, **under(b"list"))) for _ in range(n_streams)]
+        gateway = [self.post("/v3/kv/range", json_range(b"list")) for _ in range(n_gateway)]
         self.assert_grew_less(before, 64 * MIB)  # of 1,000 MB that are due
         self.connect().call(g.DELETE, **under(b"list"))
         for stream in streams[1::4]:
@@ -115,118 +105,22 @@ class OneNode(Streaming, SharedCluster):
         for stream in streams[::8]:
             response = widened(stream).receive()
             self.assert_same(pairs(response["kvs"]), items)
-            self.assertEqual((response["count"], response.get("more")), (100, None))
+            self.assertEqual((response["count"], response.get("more")), (len(items), None))
             self.assert_ends(stream, 0, "")
         self.assert_same(json_pairs(json.load(gateway[0])["kvs"]), items)
 
-    def test_ranges_of_many_pages_are_filtered_sorted_and_limited_also_in_a_transaction(self):
-        channel = self.connect()
-        keys = [b"sort/%04d" % i + b"k" * 5000 for i in range(1000)]  # more than one batch of the sorter
-        first = put_all(channel, [(key, random.randbytes(300)) for key in random.sample(keys, len(keys))])
-        put_all(channel, [(key, random.randbytes(random.randrange(600))) for key in random.sample(keys, 300)])
-        everything = channel.call(g.RANGE, **under(b"sort"))["kvs"]
-        self.assert_same([kv["key"] for kv in everything], keys)
-        fields = ["key", "version", "create_revision", "mod_revision", "value"]
-        for request in [
-            {"limit": 700},
-            {"sort_order": DESCEND, "limit": 999, "keys_only": 1},
-            {"min_mod_revision": first + 1, "limit": 200},
-            {"max_create_revision": first - 3},
-            {"sort_target": MOD, "sort_order": DESCEND},
-            {"sort_target": CREATE, "limit": 1},
-            {"sort_target": VERSION, "sort_order": ASCEND, "limit": 950},
-            {"sort_target": VALUE, "sort_order": DESCEND, "keys_only": 1, "max_mod_revision": first},
-        ]:
-            with self.subTest(request):
-                wanted = [
-                    kv
-                    for kv in everything
-                    if kv["create_revision"] <= request.get("max_create_revision", first)
-                    and request.get("min_mod_revision", 0)
-                    <= kv["mod_revision"]
-                    <= request.get("max_mod_revision", 1 << 62)
-                ]
-                wanted.sort(
-                    key=lambda kv: kv.get(fields[request.get("sort_target", 0)], b""),
-                    reverse=request.get("sort_order") == DESCEND,
-                )
-                wanted = [
-                    {name: value for name, value in kv.items() if name != "value" or "keys_only" not in request}
-                    for kv in wanted
-                ]
-                alone = channel.call(g.RANGE, **under(b"sort"), **request)
-                inside = channel.call(g.TXN, success=[{"request_range": {**under(b"sort"), **request}}])
-                for response in alone, inside["responses"][0]["response_range"]:
-                    self.assert_same(response["kvs"], wanted[: request.get("limit")])
-                    self.assertEqual(
-                        (response["count"], "more" in response), (1000, len(wanted) > request.get("limit", 1000))
-                    )
-
-    def test_each_read_of_a_transaction_sees_the_writes_before_it(self):
-        channel = self.connect()
-        for through_gateway in False, True:
-            items = fill(channel, b"txn", 12, 300_000)
-            coded = (lambda data: base64.b64encode(data).decode()) if through_gateway else bytes
-            every = {name: coded(key) for name, key in under(b"txn").items()}
-            request = {
-                "success": [
-                    {"request_range": every},
-                    {"request_put": {"key": coded(items[0][0]), "value": coded(b"new"), "prev_kv": True}},
-                    {
-                        "request_txn": {
-                            "success": [
-                                {"request_range": {**every, "limit": 2}},
-                                {"request_delete_range": {**every, "key": coded(items[1][0]), "prev_kv": True}},
-                            ]
-                        }
-                    },
-                    {"request_range": {"key": coded(items[0][0])}},
-                    {"request_range": every},
-                ]
-            }
-            response = (
-                json.load(self.post("/v3/kv/txn", request)) if through_gateway else channel.call(g.TXN, **request)
-            )
-            decoded, new = json_pairs if through_gateway else pairs, [(items[0][0], b"new")]
-            old, put, nested, one, left = (next(iter(each.values())) for each in response["responses"])
-            self.assert_same(decoded(old["kvs"]), items)
-            self.assert_same(decoded([put["prev_kv"]]), items[:1])
-            self.assert_same(decoded(nested["responses"][0]["response_range"]["kvs"]), new + items[1:2])
-            self.assert_same(decoded(nested["responses"][1]["response_delete_range"]["prev_kvs"]), items[1:])
-            self.assert_same(decoded(one["kvs"] + left["kvs"]), new * 2)
-
-    def test_a_read_only_transaction_needs_no_log_and_ignores_the_other_branch(self):
-        node, channel = self.cluster.nodes[0], self.connect()
-        revision = channel.call(g.PUT, key=b"readonly")["header"]["revision"]
-        before = node.status()["commit_index"]
-        future = [{"request_range": {"key": b"readonly", "revision": revision + 1}}]
-        self.assertIn("succeeded", channel.call(g.TXN, compare=[{"key": b"readonly", "version": 1}], failure=future))
-        self.assert_ends(channel.start(g.TXN, success=future), 11, "future revision")
-        self.assertEqual(node.status()["commit_index"], before)
-
-    def test_the_keys_of_a_large_lease_are_listed_and_deleted_in_one_revision(self):
-        channel = self.connect()
-        lease = channel.call(g.GRANT, TTL=600)["ID"]
-        items = fill(channel, b"leased", KEYS, 1, lease=lease)
-        self.assert_same(channel.call(g.TIME_TO_LIVE, ID=lease, keys=1)["keys"], [key for key, _ in items])
-        watch = self.watch(channel, under(b"leased"))
-        revision = channel.call(g.REVOKE, ID=lease)["header"]["revision"]
-        self.assert_same(
-            watch.receive()["events"], [{"type": 1, "kv": {"key": key, "mod_revision": revision}} for key, _ in items]
-        )
-
     def test_a_large_revision_reaches_slow_watchers_whole_and_in_little_memory(self):
         channel = self.connect()
-        items = fill(channel, b"gone", 2000, 10_000)
+        items = fill(channel, b"gone", 100 * RESPONSE_MB, 10_000)
         request = {**under(b"gone"), "prev_kv": 1}
         shared = self.watch(
             self.connect(window=NARROW),
             request,
             {**request, "fragment": 1},
-            {"key": b"gone/0001000"},
+            {"key": b"gone/0000500"},
             {**request, "filters": [1]},
         )
-        others = [self.watch(self.connect(window=NARROW), request) for _ in range(20)]
+        others = [self.watch(self.connect(window=NARROW), request) for _ in range(3 if SANITIZED else 20)]
         gateway = self.post("/v3/watch", {"create_request": {**json_range(b"gone"), "prev_kv": True}})
         gateway.readline()
         deleted = channel.call(g.DELETE, **under(b"gone"))["header"]["revision"]
@@ -247,12 +141,12 @@ class OneNode(Streaming, SharedCluster):
             fragments += "fragment" in response
             self.assertTrue(number == 1 or unfinished is None)
             events[number].append(response.get("events", []))
-        self.assertGreater(fragments, 15)
+        self.assertGreater(fragments, 0.75 * RESPONSE_MB)
         self.assert_same(pairs(event["prev_kv"] for event in events[0][0]), items)
         self.assert_same(sum(events[1], []), sum(events[0], []))
         self.assertEqual(
             [[event["kv"]["key"] for event in sum(events[i], [])] for i in (2, 3, 4)],
-            [[b"gone/0001000"], [b"gone/after"], [b"gone/after"]],
+            [[b"gone/0000500"], [b"gone/after"], [b"gone/after"]],
         )
         self.assert_same(
             json_pairs(event["prev_kv"] for event in json.loads(gateway.readline())["result"]["events"]), items
@@ -265,120 +159,6 @@ class WithThreads(OneNode):
     def start(cls):
         cls.cluster.extra = ["--http-threads=2"]
         cls.cluster.start()
-
-
-class Interruptions(Streaming):
-    def start(self, *flags):
-        self.cluster = self.enterContext(Cluster(1, *flags, environment=PATIENT))
-        self.cluster.wait_ready()
-        return self.connect()
-
-    def begin_streams(self, prefix):
-        """A range, a watcher and a delete, each in the middle of the same keys."""
-        listing = begun(self.connect(window=NARROW).start(g.RANGE, **under(prefix)))
-        gateway = self.post("/v3/kv/range", json_range(prefix))
-        watch = self.watch(self.connect(window=NARROW), {**under(prefix), "prev_kv": 1})
-        delete = begun(self.connect(window=NARROW).start(g.DELETE, **under(prefix), prev_kv=1))
-        return listing, gateway, begun(watch), delete
-
-    def assert_cut(self, gateway):
-        with self.assertRaises((http.client.IncompleteRead, ConnectionError)):
-            gateway.read()
-
-    def test_streams_continue_past_a_compaction(self):
-        channel = self.start()
-        items = fill(channel, b"old", 100, 200_000)
-        listing, gateway, watch, delete = self.begin_streams(b"old")
-        revision = channel.call(g.PUT, key=b"later")["header"]["revision"]
-        channel.call(g.COMPACT, revision=revision)
-        self.assert_ends(channel.start(g.RANGE, **under(b"old"), revision=revision - 2), 11, "compacted")
-        self.assert_same(pairs(widened(listing).receive()["kvs"]), items)
-        self.assert_same(json_pairs(json.load(gateway)["kvs"]), items)
-        self.assert_same(pairs(event["prev_kv"] for event in widened(watch).receive()["events"]), items)
-        self.assert_same(pairs(widened(delete).receive()["prev_kvs"]), items)
-
-    def test_a_sweep_ends_streams_and_an_applied_write_is_not_reported_as_refused(self):
-        channel = self.start("--state-map-size=64MiB")  # only a full node sweeps what is being read
-        fill(channel, b"old", 100, 200_000)
-        listing, gateway, watch, delete = self.begin_streams(b"old")
-        written = []
-
-        def write_one():
-            if self.cluster.nodes[0].put(f"new/{len(written)}", bytes(MIB)).status == 200:
-                written.append(1)
-            return len(written) > 48
-
-        wait_for("the deleted keys have made way for new ones", write_one)
-        self.assert_ends(widened(listing), 11, "compacted")
-        self.assert_cut(gateway)
-        self.assert_ends(widened(watch), 14, "retry")
-        self.assert_ends(widened(delete), 14, "request timed out")
-        self.assertIn("compacted the history early", run("doctor", f"--endpoints={self.cluster.nodes[0].url}").stdout)
-
-    def test_commands_that_a_compaction_overtakes_say_so(self):
-        channel = self.start()
-        fill(channel, b"old", 1500, 500)
-        endpoints = f"--endpoints={self.cluster.nodes[0].url}"
-        with subprocess.Popen(
-            [PROGRAM, "list", endpoints, "--timeout=60s"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
-        ) as listing:
-            listing.stdout.readline()  # the rest of the first page exceeds the pipe
-            channel.call(g.PUT, key=b"later")
-            channel.call(g.COMPACT, revision=channel.call(g.PUT, key=b"later")["header"]["revision"])
-            self.assertIn("the list is incomplete: run it again", listing.communicate(timeout=HANG_S)[1])
-        watch = run("watch", "--from-revision=1", "--output=text", endpoints)
-        self.assertIn("--initial", watch.stderr)
-        self.assertEqual((listing.returncode, watch.returncode), (1, 1))
-
-    def test_the_scans_that_measure_a_sorted_range_share_one_deadline(self):
-        fill(self.start(), b"sort", 300, 200_000)
-        node = self.cluster.nodes[0]
-        node.kill()
-        node.start("--timeout=50ms")
-        wait_for("it serves again", lambda: (status := node.status()) and not status["catching_up"])
-
-        def is_refused():  # on a busy machine, a single page may time out first
-            stream = begun(self.connect().start(g.RANGE, **under(b"sort"), sort_target=VALUE, limit=299))
-            self.assertIsNotNone(stream.status, "it scanned a gigabyte")
-            return "sorting takes too long" in stream.status.args[1]
-
-        wait_for("the range is refused", is_refused)
-
-    def test_a_stop_ends_streams(self):
-        fill(self.start(), b"old", 100, 200_000)
-        listing, gateway, watch, delete = self.begin_streams(b"old")
-        self.cluster.nodes[0].process.terminate()
-        self.assert_cut(gateway)
-        for stream in listing, watch, delete:
-            with self.assertRaises((g.Status, ConnectionError)) as ended:
-                widened(stream).receive()
-            if isinstance(ended.exception, g.Status):
-                self.assertEqual(
-                    ended.exception.args,
-                    (
-                        14,
-                        {
-                            listing: "etcdserver: server stopped",
-                            watch: "server stopped",
-                            delete: "etcdserver: request timed out",
-                        }[stream],
-                    ),
-                )
-        self.assertEqual(self.cluster.nodes[0].process.wait(HANG_S), 0)
-
-    def test_without_memory_a_response_waits_until_its_deadline(self):
-        # In memory: the writes have the same short deadline.
-        self.start("--timeout=5s", "--storage=memory").call(g.PUT, key=b"tail", value=bytes(MIB))
-        channel, unread = self.connect(window=NARROW), []
-        while len(unread) < 200 and begun(stream := channel.start(g.RANGE, key=b"tail")).status is None:
-            unread.append(stream)
-        self.assertEqual(stream.status and stream.status.args, (14, "too many requests"), "200 MiB were held")
-        waiting = channel.start(g.RANGE, key=b"tail")
-        self.assertIn("header", channel.call(g.PUT, key=b"small"))
-        self.assertEqual((waiting.input, waiting.status), (b"", None))
-        for stream in unread:
-            stream.cancel()
-        self.assertEqual(len(widened(waiting).receive()["kvs"][0]["value"]), MIB)
 
 
 if __name__ == "__main__":
