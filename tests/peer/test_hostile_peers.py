@@ -1,6 +1,7 @@
 """Garbage and replayed messages on the raft port must barely affect a well-behaved client.
 
-HOLDFAST_HOSTILE_SECONDS: the length of each attack (2)."""
+HOLDFAST_HOSTILE_SECONDS: the length of each attack (2, which outlasts an election timeout).  With a sanitizer the
+timeouts are longer than any attack (see ATTACKED), and the default is 1."""
 
 import json
 import multiprocessing
@@ -39,7 +40,7 @@ from support.peer_protocol import (
     streamed,
 )
 
-SECONDS = env_int("HOLDFAST_HOSTILE_SECONDS", 2)
+SECONDS = env_int("HOLDFAST_HOSTILE_SECONDS", 1 if SANITIZED else 2)
 PAUSE_S = 0.001  # between replayed bodies; any faster, and the attack itself would use up the CPUs
 LINES_MAX = 100  # log lines that an attack of any length may cause
 

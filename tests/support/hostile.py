@@ -240,7 +240,7 @@ class Bystander:
 
     A second client, the control, uses a node that nobody attacks.  It measures how the machine stalls meanwhile."""
 
-    def __init__(self, cluster, node=None, usual_s=2.0):
+    def __init__(self, cluster, node=None, usual_s=0.5):
         self.cluster = cluster
         self.leader = cluster.wait_ready()
         self.node = node or self.leader
