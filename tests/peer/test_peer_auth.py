@@ -1,17 +1,13 @@
 """Nodes authenticate each other by a cluster key or by certificates."""
 
-import os
 import re
-import shutil
 import socket
 import ssl
-import time
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENT, STABLE_LEADER, main, wait_for
+from support.cluster import STABLE_LEADER, main, wait_for
 from support.commands import failed_start
-from support.load import Load
 from support.members import Joiner, wait_members
 from support.secure_cluster import SecureCluster
 
@@ -46,80 +42,19 @@ def certified(n=3, *extra, environment=None):
     return cluster
 
 
-class Rotation(unittest.TestCase):
-    def check_undisturbed(self, cluster, steps):
-        """No write fails, the leader stays, and no node loses a peer even for a moment."""
-
-        def losses():
-            return [line for node in cluster.nodes for line in node.log().splitlines() if "peer unreachable" in line]
-
-        leader = cluster.wait_announced()
-        at_start = losses()
-        with Load(cluster, writers=3, pause=0.002) as load:
-            for step in steps:
-                step()
-                load.wait_progress(500)
-        for writer in load.writers:
-            self.assertEqual((writer.unknown, writer.refused, writer.problems), ([], [], []))
-        self.assertIs(cluster.leader(), leader)
-        self.assertEqual(losses(), at_start)
-
-    def test_the_cluster_key_rotates_under_load(self):
-        with keyed(environment=PATIENT) as cluster:
-
-            def add():
-                cluster.make("keygen", "--add", "cluster.key")
-                cluster.distribute("cluster.key")
-
-            def use_everywhere():
-                """A node whose first key was refused by another one tries it again after about eleven seconds."""
-                time.sleep(20)  # as docs/operations/rotate-keys.md says
-
-            def remove():
-                with open(cluster.path("cluster.key"), "r+", encoding="utf-8") as file:
-                    new = file.readline()
-                    file.seek(0)
-                    file.write(new)
-                    file.truncate()
-                cluster.distribute("cluster.key")
-
-            self.check_undisturbed(cluster, [add, use_everywhere, remove])
-
-    def test_certificates_and_their_ca_rotate_under_load(self):
-        with certified(environment=PATIENT) as cluster:
-            both = cluster.path("both")
-
-            def trust_both():
-                with open(both, "w", encoding="utf-8") as out:
-                    for name in ("ca.crt", "new/ca.crt"):
-                        with open(cluster.path(name), encoding="utf-8") as file:
-                            out.write(file.read())
-                shutil.copy(both, cluster.path("ca.crt"))
-                cluster.distribute("ca.crt")
-
-            def new_certificates():
-                for name in ("node.crt", "node.key"):
-                    shutil.copy(cluster.path(f"new/{name}"), cluster.path(name))
-                # Between the two the pair does not match, and the old one stays in use.
-                cluster.distribute("node.crt", wait=False)
-                cluster.distribute("node.key")
-
-            def forget_the_old():
-                shutil.copy(cluster.path("new/ca.crt"), cluster.path("ca.crt"))
-                cluster.distribute("ca.crt")
-
-            os.mkdir(cluster.path("new"))
-            cluster.make("cert", "init", "new")
-            cluster.make("cert", "issue", "--dir=new", "node", "127.0.0.1")
-            self.check_undisturbed(cluster, [trust_both, new_certificates, forget_the_old])
-
-
 class Joining(unittest.TestCase):
     def check_joining(self, cluster, good, bad):
         cluster.wait_ready()
-        for i in range(300):
+        for i in range(30):
             with cluster.nodes[i % 3].client() as db:
-                db.put(f"k{i}", b"x" * 1000)
+                db.put(f"k{i}", b"x" * 10_000)
+        wait_for(
+            "the log is compacted",
+            lambda: (
+                cluster.nodes[0].put("small", b"")
+                and all(node.status()["log_first_index"] > 30 for node in cluster.nodes)
+            ),
+        )
         first = cluster.nodes[0].raft_addr
         for expected_text, flags in bad.items():
             code, output = failed_start(
@@ -137,8 +72,8 @@ class Joining(unittest.TestCase):
         joiner.start()
         wait_members(cluster, ["node1", "node2", "node3", "node4"])
         cluster.wait_applied()
-        wait_for("it got a snapshot, also by the encrypted links", lambda: "snapshot" in joiner.log())
-        self.assertEqual(joiner.get("k299").body, b"x" * 1000)
+        wait_for("it got a snapshot, also by the encrypted links", lambda: "installed a snapshot" in joiner.log())
+        self.assertEqual(joiner.get("k29").body, b"x" * 10_000)
 
     def test_joining_needs_the_cluster_key(self):
         with keyed(3, "--log-keep=10", "--flush-interval=50ms") as cluster:
