@@ -6,6 +6,7 @@ import datetime
 import glob
 import hashlib
 import re
+import select
 import signal
 import threading
 import time
@@ -31,11 +32,14 @@ def pipeline(port, stop):
     request = b"GET /version HTTP/1.1\r\nHost: a\r\n\r\n" * 100
     with dial(port) as connection:
         connection.setblocking(False)
-        while not stop.is_set():
-            push(connection, request)
-            with contextlib.suppress(OSError):
-                while connection.recv(1 << 20):
-                    pass
+        unsent = request
+        with contextlib.suppress(ConnectionError):  # the node stops
+            while not stop.is_set():
+                readable, writable, _ = select.select([connection], [connection], [], 0.1)
+                if readable and not connection.recv(1 << 20):
+                    break
+                if writable:
+                    unsent = unsent[connection.send(unsent) :] or request
 
 
 def wakeups(node):
