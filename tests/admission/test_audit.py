@@ -158,7 +158,7 @@ def b64(text):
 
 class Audit(SharedCluster):
     NODES = 1
-    FLAGS = ()
+    FLAGS = ("--http-threads=0",)
 
     @classmethod
     def start(cls):
@@ -310,39 +310,6 @@ class Audit(SharedCluster):
                 by_grpc(self.node, "Put", token, {"key": b"k" * size})
                 self.assertEqual("cut" in self.expect(key="k" * limit), size > limit)
 
-    def test_a_request_with_many_long_keys_still_gets_its_line(self):
-        keys = [f"{i:03}" + "\1" * 8189 for i in range(190)]  # 9 MB as JSON
-        expect_status(
-            self.send(ROOT, "POST", "/batch", {"operations": [{"type": "delete", "key": key} for key in keys]}), 200
-        )
-        self.assertEqual(
-            [operation["key"][:3] for operation in self.expect(cut=True)["operations"]], [key[:3] for key in keys]
-        )
-
-    def test_padding_does_not_hide_a_write(self):
-        padding = [
-            {"type": "append", "prefix": "own/" + "\1" * 16, "value": ""}
-        ] * 5000  # each result adds a second key
-        writes = [
-            *padding,
-            {"type": "set", "key": "own/payee", "value": SECRET},
-            *padding,
-            {"type": "delete_prefix", "prefix": "own/"},
-        ]
-        expect_status(self.send(self.tokens["guest"], "POST", "/batch?timeout=50s", {"operations": writes}), 200)
-        logged = self.expect(identity="guest", cut=True)["operations"]
-        self.assertEqual((len(logged), logged[len(padding)]), (len(writes), {"type": "set", "key": "own/payee"}))
-
-    def test_a_role_with_long_keys_still_gets_its_line(self):
-        grants = [
-            {"start": f"{i:02}" + "\1" * 8000, "end": f"{i:02}" + "\2" * 8000, "access": "read"} for i in range(32)
-        ]
-        encoded = [{"start_b64": b64(one["start"]), "end_b64": b64(one["end"]), "access": "read"} for one in grants]
-        expect_status(set_role(self.node, "long", *encoded), 201)
-        self.assertEqual(
-            [one["start"][:2] for one in self.expect(cut=True)["permissions"]], [one["start"][:2] for one in grants]
-        )
-
     def test_each_refused_watcher_of_a_stream_is_logged(self):
         with contextlib.closing(Channel(("127.0.0.1", self.node.http_port))) as channel:
             stream = channel.open(WATCH, token=self.tokens["guest"])
@@ -377,7 +344,42 @@ class Audit(SharedCluster):
 
 
 class AuditWithThreads(Audit):
+    """The longest lines are tried only here, because any thread shortens them in the same way."""
+
     FLAGS = ("--http-threads=2",)
+
+    def test_a_request_with_many_long_keys_still_gets_its_line(self):
+        keys = [f"{i:03}" + "\1" * 8189 for i in range(190)]  # 9 MB as JSON
+        expect_status(
+            self.send(ROOT, "POST", "/batch", {"operations": [{"type": "delete", "key": key} for key in keys]}), 200
+        )
+        self.assertEqual(
+            [operation["key"][:3] for operation in self.expect(cut=True)["operations"]], [key[:3] for key in keys]
+        )
+
+    def test_padding_does_not_hide_a_write(self):
+        padding = [
+            {"type": "append", "prefix": "own/" + "\1" * 16, "value": ""}
+        ] * 5000  # each result adds a second key
+        writes = [
+            *padding,
+            {"type": "set", "key": "own/payee", "value": SECRET},
+            *padding,
+            {"type": "delete_prefix", "prefix": "own/"},
+        ]
+        expect_status(self.send(self.tokens["guest"], "POST", "/batch?timeout=50s", {"operations": writes}), 200)
+        logged = self.expect(identity="guest", cut=True)["operations"]
+        self.assertEqual((len(logged), logged[len(padding)]), (len(writes), {"type": "set", "key": "own/payee"}))
+
+    def test_a_role_with_long_keys_still_gets_its_line(self):
+        grants = [
+            {"start": f"{i:02}" + "\1" * 8000, "end": f"{i:02}" + "\2" * 8000, "access": "read"} for i in range(32)
+        ]
+        encoded = [{"start_b64": b64(one["start"]), "end_b64": b64(one["end"]), "access": "read"} for one in grants]
+        expect_status(set_role(self.node, "long", *encoded), 201)
+        self.assertEqual(
+            [one["start"][:2] for one in self.expect(cut=True)["permissions"]], [one["start"][:2] for one in grants]
+        )
 
 
 class SlowDisk(unittest.TestCase):
