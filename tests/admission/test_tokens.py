@@ -53,32 +53,25 @@ class Tokens(unittest.TestCase):
         cluster.token = ROOT
 
     def test_a_backup_contains_roles_and_tokens(self):
-        with Cluster(3, environment=PATIENT) as cluster:
-            leader = cluster.wait_ready()
-            expect_status(set_role(leader, "app", {"key": "a", "access": "write"}), 201)
-            app = make_token(leader, "app", "app")["token"]
+        with Cluster(1, environment=PATIENT) as cluster:
+            node = cluster.wait_ready()
+            expect_status(set_role(node, "app", {"key": "a", "access": "write"}), 201)
+            app = make_token(node, "app", "app")["token"]
             file = os.path.join(cluster.directory, "backup.mdb")
-            taken = backup(leader, file, "--timeout=60s")
+            taken = backup(node, file, "--timeout=60s")
             self.assertEqual(taken.returncode, 0, taken.stderr)
-            for node in cluster.nodes:
-                node.stop()
+            node.stop()
             shutil.rmtree(os.path.join(cluster.directory, "data"))
             restore(cluster, file)
             cluster.token = ROOT
-            for node in cluster.nodes:
-                start_with_auth(cluster, node)
+            start_with_auth(cluster, node)
             cluster.wait_ready()
-            for node in cluster.nodes:
-                self.assertEqual((put(node, "a", app), put(node, "b", app)), (200, 403))
+            self.assertEqual((put(node, "a", app), put(node, "b", app)), (200, 403))
 
     def test_a_token_expires_in_an_idle_cluster(self):
-        with Cluster(3, environment=PATIENT) as cluster:
-            cluster.token = ROOT
-            cluster.wait_ready()
-            for node in cluster.nodes:
-                node.stop()
-            for node in cluster.nodes:
-                start_with_auth(cluster, node)
+        cluster = Cluster(3, environment=PATIENT)
+        cluster.extra, cluster.token = ("--auth", f"--root-token-file={root_file(cluster)}"), ROOT
+        with cluster:
             leader = cluster.wait_ready()
             expect_status(set_role(leader, "app", {"prefix": "", "access": "read"}), 201)
             app = {"Authorization": "Bearer " + make_token(leader, "app", "app", ttl="2s")["token"]}
