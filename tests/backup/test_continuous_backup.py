@@ -1,50 +1,26 @@
 #!/usr/bin/env python3
 """`holdfast backup --follow`, and restore, export and doctor on its folder.
 
-tests/chaos/chaos_backup.py follows a cluster through faults, and tests/conformance/test_offsite_backup.py copies the
-folder to an S3 server."""
+The files test_continuous_backup_*.py are about gaps and about other clusters.  tests/chaos/chaos_backup.py follows a
+cluster through faults, and tests/conformance/test_offsite_backup.py copies the folder to an S3 server."""
 
 import datetime
 import os
 import pathlib
 import re
-import resource
 import shutil
-import time
-import types
-import unittest
+
+from continuous_backup import BackupTest, lose_everything, now, offered, put, saved
 
 from support import disk_faults as disk
 from support import ram_disk
-from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, main, metrics, series, wait_for
+from support.cluster import STABLE_LEADER, USUAL_TIMEOUTS, ask, main, metrics, series, wait_for
 from support.commands import backup, restore, run
-from support.follower import Follower, covered, exported
-from support.members import wait_fenced
+from support.follower import covered
 
 DAYS_30_MS = 30 * 24 * 3600 * 1000
-ENDPOINTS_MAX = 32
-SEARCH_S = 30  # How long the backup waits for a member that may still have dropped entries.
 
 setUpModule = ram_disk.use_in_module
-
-
-def put(node, key, value="", query=""):
-    response = ask(node, "PUT", f"/kv/{key}{query}", {"value": value}, os.urandom(8).hex())
-    assert response.status == 200, response
-    return response.json()["revision"]
-
-
-def saved(folder, *flags):
-    """The keys and values in the backup, without the key that Cluster.wait_ready writes."""
-    return {key: value for key, value in exported(folder, *flags).items() if key != b"ready"}
-
-
-def now():
-    """A time that is later than all earlier writes, and earlier than all later ones."""
-    time.sleep(0.002)
-    moment = datetime.datetime.now(datetime.UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
-    time.sleep(0.002)
-    return moment
 
 
 def in_seconds(seconds):
@@ -53,37 +29,13 @@ def in_seconds(seconds):
     )
 
 
-def offered(message):
-    return re.search(r"--run=\d+ --at=\d+", message)[0].split()
-
-
 def flipped(data, at):
     data = bytearray(data)
     data[at] ^= 1
     return bytes(data)
 
 
-def lose_everything(cluster):
-    for node in cluster.nodes:
-        node.kill()
-    shutil.rmtree(cluster.directory + "/data")
-
-
-class ContinuousBackup(unittest.TestCase):
-    def start(self, n, *flags, witness=False):
-        self.cluster = self.enterContext(Cluster(n, *flags, environment=STABLE_LEADER, witness=witness))
-        self.folder = pathlib.Path(self.cluster.directory, "backups")
-        return self.cluster.wait_ready()
-
-    def follow(self, *flags, nodes=None):
-        follower = self.enterContext(Follower(self.folder, nodes or self.cluster.nodes, *flags))
-        return follower.wait_following()
-
-    def refusal(self, status, *flags):
-        done = run("export", f"--backup={self.folder}", *flags)
-        self.assertEqual((done.returncode, done.stdout), (status, ""), done.stderr)
-        return done.stderr
-
+class ContinuousBackup(BackupTest):
     def test_a_moment_is_restored_with_its_leases_roles_and_tokens(self):
         node = self.start(3)
         put(node, "before")
@@ -108,6 +60,7 @@ class ContinuousBackup(unittest.TestCase):
         outputs = restore(self.cluster, self.folder, f"--at={moment}")
         self.assertIn(f"4 keys at revision {revision}, after replaying", outputs[0])
         self.assertIn(f"with --at={moment}", outputs[0])
+        self.cluster.environment = USUAL_TIMEOUTS  # From here on, each request may be repeated.
         node = self.cluster.start().wait_ready()
         self.assertEqual(ask(node, "GET", "/kv/month").json()["lease_ttl_ms"], DAYS_30_MS)
         self.assertEqual(ask(node, "GET", f"/leases/{lease}").json()["ttl_ms"], 3600_000)
@@ -278,134 +231,6 @@ class ContinuousBackup(unittest.TestCase):
         self.assertIn(f"warning  run 1: {newest} is damaged", done.stdout)
         self.follow().prints("holdfast: making a checkpoint, because files are missing or damaged")
 
-    def test_a_backup_that_cannot_write_exits_and_a_gap_is_refused(self):
-        node = self.start(1)
-        follower = self.follow()
-        follower.wait_saved(put(node, "a"))
-        resource.prlimit(follower.pid, resource.RLIMIT_FSIZE, (follower.head().size + 50,) * 2)
-        put(node, "b")
-        self.assertEqual(follower.wait_end(), 1)
-        # In a build for coverage, the limit also keeps gcov from writing its counters.
-        self.assertIn("cannot write to", [line for line in follower.lines if ".gcda:" not in line][-1])
-        follower = self.follow()
-        put(node, "c")
-        follower.stop()
-        self.assertEqual((len(follower.runs()), len(saved(self.folder))), (1, 3))
-
-        in_gap, time_in_gap = put(node, "d"), now()
-        put(node, "e")
-        self.assertEqual(ask(node, "POST", "/defrag").status, 200)  # empties the log
-        self.follow().prints("holdfast: beginning run 2, because the nodes have dropped entries .*")
-        self.assertEqual(len(saved(self.folder)), 5)
-        self.assertIn("does not cover", self.refusal(2, f"--at={in_gap}"))
-        self.assertEqual(len(saved(self.folder, *offered(self.refusal(2, f"--at={time_in_gap}")))), 3)
-
-    def start_with_stopped_backup(self, n=3, *flags, witness=False):
-        """Returns the leader, and a node that does not lead."""
-        leader = self.start(n, *flags, witness=witness)
-        self.cluster.wait_announced()
-        self.follow().stop()
-        return leader, next(node for node in self.cluster.data_nodes() if node is not leader)
-
-    def nodes_at(self, *urls):
-        return [types.SimpleNamespace(url=url, cluster=self.cluster) for url in urls]
-
-    def write_and_drop(self, keeper=None):
-        """Makes two writes, and empties all logs but the keeper's.  Returns the revision of the first write."""
-        leader = self.cluster.wait_leader()
-        revision = put(leader, "a")
-        put(leader, "b")
-        self.cluster.wait_applied()
-        for node in self.cluster.data_nodes():
-            if node is not keeper:
-                self.assertEqual(ask(node, "POST", "/defrag").status, 200)
-        return revision
-
-    def assert_saved_without_gap(self, follower, revision):
-        follower.wait_saved(revision + 1)
-        self.assertEqual(len(follower.runs()), 1, follower.lines)
-        self.assertEqual(set(saved(self.folder, f"--at={revision}")), {b"a"})
-
-    def test_a_gap_is_filled_by_a_member_that_is_none_of_the_many_endpoints(self):
-        leader, keeper = self.start_with_stopped_backup()
-        revision = self.write_and_drop(keeper)
-        former = [f"http://127.0.0.1:{self.cluster.ports.take()}" for _ in range(ENDPOINTS_MAX - 1)]
-        self.assert_saved_without_gap(self.follow(nodes=self.nodes_at(leader.url, *former)), revision)
-
-    def test_a_gap_is_filled_by_a_node_that_answers_late(self):
-        _, keeper = self.start_with_stopped_backup()
-        revision = self.write_and_drop(keeper)
-        keeper.pause()
-        follower = self.enterContext(Follower(self.folder, self.cluster.nodes))
-        follower.prints(".* dropped entries .*")
-        keeper.resume()
-        self.assert_saved_without_gap(follower, revision)
-        follower.prints("holdfast: saving entries again")
-
-    def test_a_gap_is_accepted_if_a_node_stays_down_but_the_next_is_filled_when_it_restarts(self):
-        _, keeper = self.start_with_stopped_backup()
-        revision = self.write_and_drop(keeper)
-        keeper.kill()
-        began = time.monotonic()
-        follower = self.follow()
-        self.assertGreater(time.monotonic() - began, SEARCH_S)
-        self.assertEqual((len(follower.runs()), set(saved(self.folder))), (2, {b"a", b"b"}))
-        self.assertIn("does not cover", self.refusal(2, f"--at={revision}"))
-
-        keeper.start()
-        self.cluster.wait_applied()
-        follower.wait_saved(put(keeper, "c"))
-        with follower.paused():
-            revision = self.write_and_drop(keeper)
-            keeper.kill()
-        follower.wait_until("a second search", lambda: "".join(follower.lines).count("asking the other nodes") == 2)
-        keeper.start()
-        follower.wait_saved(revision + 1)
-        self.assertEqual(len(follower.runs()), 2, follower.lines)
-
-    def test_an_outage_does_not_use_up_the_wait_for_a_member(self):
-        _, keeper = self.start_with_stopped_backup()
-        revision = self.write_and_drop(keeper)
-        keeper.kill()
-        follower = self.enterContext(Follower(self.folder, self.cluster.nodes))
-        follower.prints(".* asking the other nodes.*")
-        others = [node for node in self.cluster.nodes if node is not keeper]
-        for node in others:
-            node.kill()
-        time.sleep(SEARCH_S + 1)
-        for node in others:
-            node.start()
-        self.cluster.wait_leader()
-        time.sleep(1)  # The backup hears again that the entries are dropped.
-        keeper.start()
-        self.assert_saved_without_gap(follower, revision)
-
-    def test_the_backup_of_a_busy_cluster_goes_on_after_a_gap_while_a_member_hangs(self):
-        leader, hung = self.start_with_stopped_backup(3, "--log-keep=100", "--flush-interval=100ms")
-        self.write_and_drop()
-        hung.pause()
-        follower = self.enterContext(Follower(self.folder, self.cluster.nodes))
-
-        def prints_under_writes(text):
-            """The log holds the writes of ten seconds or a little more, and the backup waits longer for `hung`."""
-            wait_for(text, lambda: put(leader, "busy") and any(text in line for line in follower.lines), every=0.1)
-
-        prints_under_writes("beginning run 2")
-        prints_under_writes("following the cluster")
-        follower.wait_saved(put(leader, "last"))
-        self.assertEqual(len(follower.runs()), 2, follower.lines)
-
-    def test_a_gap_is_accepted_without_a_full_search_if_every_member_with_data_has_answered(self):
-        self.start_with_stopped_backup(2, witness=True)
-        self.write_and_drop()
-        unannounced = [node.url.replace("127.0.0.1", "localhost") for node in self.cluster.nodes]
-        urls = [*unannounced, f"http://127.0.0.1:{self.cluster.ports.take()}"]  # The last was a member's, long ago.
-        began = time.monotonic()
-        follower = self.enterContext(Follower(self.folder, self.nodes_at(*urls)))
-        follower.prints("holdfast: beginning run 2, .*")
-        self.assertLess(time.monotonic() - began, SEARCH_S, follower.lines)  # One late answer may begin a search.
-        self.assertEqual(len(follower.wait_following().runs()), 2)
-
     def test_a_revision_in_a_block_of_a_backlog_needs_no_later_block(self):
         node = self.start(1)
         self.follow().stop()
@@ -458,128 +283,6 @@ class ContinuousBackup(unittest.TestCase):
             faults.set(disk.WALL_MS, offset_ms)
             follower.wait_saved(put(node, "recent"))
             self.assertRegex(self.refusal(2, "--at=30m"), "is ambiguous.*give --at=.* otherwise --at=")
-
-    def test_a_cluster_that_starts_empty_does_not_hide_the_lost_data(self):
-        node = self.start(1)
-        follower = self.follow()
-        follower.wait_saved(put(node, "precious"))
-        lose_everything(self.cluster)
-        self.cluster.start().wait_ready()
-        follower.wait_following(2)
-        self.assertRegex(self.refusal(2), "started empty.*--run=2 .*--run=1 ")
-        self.assertEqual(
-            [run("doctor", f"--backup={self.folder}", *flags).returncode for flags in ([], ["--run=1"])], [1, 0]
-        )
-        lose_everything(self.cluster)
-        restore(self.cluster, self.folder, "--run=1")
-        self.cluster.start().wait_ready()
-        follower.wait_following(3)
-        self.assertEqual(set(saved(self.folder)), {b"precious"})
-
-    def test_the_last_run_is_the_newest_even_with_lower_revisions(self):
-        node = self.start(1)
-        data, copy = self.cluster.directory + "/data", self.cluster.directory + "/copy"
-        follower = self.follow()
-        node.kill()
-        shutil.copytree(data, copy)
-        node = self.cluster.start().wait_ready()
-        follower.wait_saved([put(node, "abandoned") for _ in range(10)][-1])
-        lose_everything(self.cluster)
-        shutil.copytree(copy, data)
-        node = self.cluster.start().wait_ready()
-        follower.wait_following(2)
-        revision = put(node, "kept")
-        follower.stop()
-        self.assertEqual(set(saved(self.folder)), {b"kept"})
-        flags = offered(self.refusal(2, f"--at={revision}"))
-        self.assertEqual(set(saved(self.folder, *flags)), {b"abandoned"})
-        shutil.rmtree(follower.runs()[-1])
-        self.assertIn("--run=1 begins", self.refusal(2))
-
-    def test_another_cluster_at_the_address_of_a_member_is_not_followed(self):
-        self.start(2)
-        self.cluster.wait_announced()
-        given, learned = self.cluster.nodes
-        follower = self.follow(nodes=[given])
-        follower.wait_saved(put(given, "real"))
-        lose_everything(self.cluster)
-        learned.launch([PROGRAM, "server", *(flag for flag in learned.flags() if not flag.startswith("--peers"))])
-        wait_for("the other cluster answers", learned.status)
-        put(learned, "test")
-        follower.stop()  # It asks all nodes once more.
-        self.assertEqual(set(saved(self.folder)), {b"real"})
-
-    def start_with_test_copy(self, n):
-        """Returns a running backup that has saved the key `real`, and a restored copy at its last endpoint."""
-        node, file = self.start(n), self.cluster.directory + "/b.backup"
-        self.assertEqual(backup(node, file).returncode, 0)
-        copy = Cluster(1, environment=STABLE_LEADER)
-        restore(copy, file)
-        self.enterContext(copy).wait_ready()
-        self.follow().stop()
-        follower = self.follow(nodes=self.cluster.nodes + copy.nodes)
-        follower.wait_saved(put(node, "real"))
-        return follower, copy.nodes[0]
-
-    def test_a_cluster_without_a_leader_is_not_left_for_a_copy_at_an_endpoint(self):
-        follower, copy = self.start_with_test_copy(2)
-        down, up = self.cluster.nodes
-        down.kill()
-        follower.prints(f"holdfast: another cluster serves at {copy.url}; waiting .* {up.url}; remove .*")
-        down.start()
-        follower.wait_saved(put(self.cluster.wait_ready(), "later"))
-        self.assertEqual((len(follower.runs()), set(saved(self.folder))), (1, {b"real", b"later"}))
-
-    def test_the_backup_exits_and_removes_nothing_when_a_cluster_that_it_has_left_returns(self):
-        follower, copy = self.start_with_test_copy(1)
-        (node,) = self.cluster.nodes
-        node.kill()
-        follower.wait_following(2).wait_saved(put(copy, "test"))
-        in_copy = now()
-        follower.wait_current()
-        self.cluster.start().wait_ready()
-        self.assertEqual(follower.wait_end(), 1)
-        self.assertIn(f"the cluster at {node.url} has a run", follower.lines[-1])
-
-        files = set(self.folder.rglob("*"))
-        for nodes in [node, copy], [copy, node]:  # A supervisor starts it again.
-            self.assertEqual(self.enterContext(Follower(self.folder, nodes, "--keep=1s")).wait_end(), 1)
-        node.kill()
-        with Follower(self.folder, [node, copy], "--keep=1s") as restarted:
-            restarted.prints(f"holdfast: it is unclear which cluster to save, .* {node.url}; .*")
-        self.cluster.start().wait_ready()
-        self.assertEqual(set(self.folder.rglob("*")), files)
-        for flags in [], [f"--at={in_copy}"]:
-            self.assertRegex(self.refusal(2, *flags), "two clusters.*--run=2 .*--run=1 ")
-        self.assertEqual(set(saved(self.folder, "--run=1")), {b"real"})
-        self.follow()
-        self.assertEqual(set(saved(self.folder)), {b"real"})
-
-    def test_the_backup_exits_when_a_copy_of_the_data_directory_serves_too(self):
-        node = self.start(1)
-        self.follow().stop()
-        self.assertEqual(node.stop(), 0)
-        other = Cluster(1, f"--raft-addr={node.raft_addr}", environment=STABLE_LEADER)
-        (twin,) = other.nodes
-        other.extra += (f"--raft-listen={twin.raft_addr}",)
-        shutil.copytree(node.data, f"{other.directory}/data/{node.name}")
-        self.enterContext(other).wait_ready()
-        self.cluster.start().wait_ready()
-        self.assertEqual(self.enterContext(Follower(self.folder, [twin, node])).wait_end(), 1)
-        self.assertIn("two clusters", self.refusal(2))
-
-    def test_a_fenced_node_does_not_keep_the_backup_from_the_recovered_cluster(self):
-        self.start(2)
-        follower, (survivor, old) = self.follow(), self.cluster.nodes
-        self.cluster.wait_applied()
-        with follower.paused():
-            old.kill()
-            survivor.kill()
-            self.assertEqual(run("recover", "--yes", *survivor.flags()).returncode, 0)
-            survivor.start()
-            old.start()
-            wait_fenced(old)
-        follower.wait_following(2).wait_saved(put(survivor, "recovered"))
 
     def test_a_running_backup_makes_up_for_lost_files(self):
         node = self.start(1)
