@@ -12,17 +12,17 @@ import subprocess
 import tempfile
 import unittest
 
-from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, main, wait_for
+from support.cluster import HANG_S, PATIENT, PROGRAM, USUAL_TIMEOUTS, Cluster, ask, main, wait_for
 from support.commands import backup, restore, run
 from support.follower import exported
 from support.load import Load
 from support.members import Joiner, members, wait_fenced, wait_stored
 
 
-def fill(node, keys, size=200):
+def fill(node, keys):
     for i in range(0, keys, 100):
         operations = [
-            {"type": "set", "key": f"fill/{k:06d}", "value": f"{k}" + "x" * size} for k in range(i, min(keys, i + 100))
+            {"type": "set", "key": f"fill/{k:06d}", "value": f"{k}" + "x" * 200} for k in range(i, min(keys, i + 100))
         ]
         response = node.request("POST", "/batch", json.dumps({"operations": operations}))
         assert response.status == 200, response
@@ -32,7 +32,7 @@ def all_data(node):
     """Every key with its value and all its numbers."""
     cursor, found = "", {}
     while True:
-        page = node.request("GET", "/kv?limit=1000" + (f"&cursor={cursor}" if cursor else "")).json()
+        page = ask(node, "GET", "/kv?limit=1000" + (f"&cursor={cursor}" if cursor else "")).json()
         for kv in page["kvs"]:
             found[kv["key"]] = (kv["value"], kv["revision"], kv["create_revision"], kv["version"])
         if not page["more"]:
@@ -49,7 +49,7 @@ class Backups(unittest.TestCase):
             fill(leader, 3000)
             file = os.path.join(cluster.directory, "backup.mdb")
             follower = cluster.followers()[0]
-            with Load(cluster, writers=2) as load:
+            with Load(cluster, writers=2, pause=0.002) as load:
                 load.wait_progress(20)
                 before = {w.key(i): w.value(i) for w in load.writers for i in list(w.acknowledged)}
                 umask = os.umask(0o077)
@@ -69,6 +69,7 @@ class Backups(unittest.TestCase):
             shutil.move(os.path.join(cluster.directory, "data"), old)
             output = restore(cluster, file)
             self.assertEqual(len({s[s.index("new cluster") :].split()[2] for s in output}), 1)
+            cluster.environment = USUAL_TIMEOUTS
             # A single node cannot elect a leader, so its state is exactly the backup's.
             first = cluster.nodes[0].start()
             status = wait_for("the node answers", first.status)
@@ -91,7 +92,7 @@ class Backups(unittest.TestCase):
 
     def test_a_backup_restores_into_a_cluster_with_other_addresses(self):
         """Values, revisions and versions survive a restore into a cluster of another size."""
-        with Cluster(1, environment=PATIENT) as cluster, Cluster(3, environment=PATIENT) as other:
+        with Cluster(1, environment=PATIENT) as cluster, Cluster(3) as other:
             leader = cluster.wait_ready()
             fill(leader, 500)
             file = os.path.join(cluster.directory, "backup.mdb")
@@ -122,7 +123,7 @@ class Backups(unittest.TestCase):
 
     def test_a_node_left_out_of_a_restore_logs_a_hint(self):
         """Two nodes are restored and the third keeps its old data: it logs what to do."""
-        with Cluster(3, environment=PATIENT) as cluster:
+        with Cluster(3) as cluster:
             cluster.wait_ready()
             file = os.path.join(cluster.directory, "backup")
             self.assertEqual(backup(cluster.nodes[0], file).returncode, 0)
@@ -275,7 +276,8 @@ class Backups(unittest.TestCase):
         """The download breaks off, and another node serves the backup."""
         with Cluster(3, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
-            fill(leader, 5000, 2000)
+            for i in range(10):  # more than a connection buffers
+                self.assertEqual(leader.put(f"big/{i}", bytes(1000 * 1000)).status, 200)
             follower = cluster.followers()[0]
             file = os.path.join(cluster.directory, "b.mdb")
             connection = follower.connect()

@@ -11,7 +11,7 @@ import threading
 import time
 import unittest
 
-from support.cluster import PROGRAM, STABLE_LEADER, TOP, Cluster, ask, main, metrics, series, wait_for
+from support.cluster import PROGRAM, STABLE_LEADER, TOP, USUAL_TIMEOUTS, Cluster, ask, main, metrics, series, wait_for
 from support.commands import Program, restore, run
 
 
@@ -52,6 +52,7 @@ class RegularBackups(unittest.TestCase):
             self.assertEqual(ask(first, "POST", "/defrag").status, 200)  # so its log no longer has the entry
             for node in cluster.nodes:
                 node.kill()
+            cluster.environment = USUAL_TIMEOUTS
             cluster.start().wait_ready()
             wait_for("all know it again", lambda: {last_backup(node) for node in cluster.nodes} == {at_ms})
             with cluster.client() as db:

@@ -13,7 +13,7 @@ import unittest
 from support import disk_faults as disk
 from support import ram_disk
 from support.auth import ROOT, root_file
-from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, holdfast, main, metrics, series, wait_for
+from support.cluster import PROGRAM, Cluster, ask, holdfast, main, metrics, series, wait_for
 from support.commands import Program, backup, failed_start, output_of, restore, run
 from support.members import Joiner, settle
 
@@ -124,7 +124,7 @@ class Revisions(unittest.TestCase):
             written = ask(node, "PUT", "/kv/k/a", {"value": "1"}).json()["revision"]
             ask(node, "PUT", "/kv/k/b", {"value": "2"})
             file, saved = save(node, "backup"), contents(node)
-            cluster = Cluster(3, environment=STABLE_LEADER)
+            cluster = Cluster(3)
             stack.push(cluster)
             for days, node in enumerate(cluster.nodes):
                 done = run("restore", file, *node.flags(), env={**os.environ, **self.clock(cluster, days * DAY_MS)})
@@ -157,7 +157,7 @@ class Revisions(unittest.TestCase):
             self.assertLess(counted(node)["revision"] - before, 100, "it jumps once")
 
     def test_a_recovered_node_jumps_and_a_new_member_follows_through_the_log(self):
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
+        with Cluster(3) as cluster:
             settle(cluster)
             survivor, *others = cluster.nodes
             flags = survivor.flags()
