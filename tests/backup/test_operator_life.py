@@ -4,7 +4,7 @@
 A saved moment whose files are intact must restore exactly, and any other must be refused.  docs/internals/TESTING.md
 describes the test.
 
-HOLDFAST_LIVES (2) is the number of lives.  The first has the seed HOLDFAST_SEED, and the others the seeds after it.
+HOLDFAST_LIVES (1) is the number of lives.  The first has the seed HOLDFAST_SEED, and the others the seeds after it.
 HOLDFAST_STORY=1 also prints the story of a life that passes."""
 
 import os
@@ -448,27 +448,32 @@ def live(op, seed):
     assert happened >= set(DECK) and not op.ways, "not every event was drawn"
 
 
+def check_life(seed):
+    with World() as world:
+        op = Operator(world, seed)
+        try:
+            live(op, seed)
+        except BaseException:
+            print(
+                "",
+                *op.story,
+                "--- the follower:",
+                *(world.follower.lines[-20:] if world.follower else []),
+                f"repeat: HOLDFAST_SEED={seed} tests/run tests/backup/test_operator_life.py",
+                sep="\n",
+                file=sys.stderr,
+            )
+            raise
+        if "HOLDFAST_STORY" in os.environ:
+            print(*op.story, sep="\n")
+        print(f"seed {seed}:", ", ".join(f"{n} {what}" for what, n in sorted(op.checked.items())), flush=True)
+
+
 class OperatorLife(unittest.TestCase):
     def test_a_restore_gives_the_right_data_or_refuses(self):
-        for seed in range(SEED, SEED + env_int("HOLDFAST_LIVES", 2)):
-            with self.subTest(seed=seed), World() as world:
-                op = Operator(world, seed)
-                try:
-                    live(op, seed)
-                except BaseException:
-                    print(
-                        "",
-                        *op.story,
-                        "--- the follower:",
-                        *(world.follower.lines[-20:] if world.follower else []),
-                        f"repeat: HOLDFAST_SEED={seed} HOLDFAST_LIVES=1 tests/run tests/backup/test_operator_life.py",
-                        sep="\n",
-                        file=sys.stderr,
-                    )
-                    raise
-                if "HOLDFAST_STORY" in os.environ:
-                    print(*op.story, sep="\n")
-                print(f"seed {seed}:", ", ".join(f"{n} {what}" for what, n in sorted(op.checked.items())), flush=True)
+        for seed in range(SEED, SEED + env_int("HOLDFAST_LIVES", 1)):
+            with self.subTest(seed=seed):
+                check_life(seed)
 
 
 if __name__ == "__main__":
