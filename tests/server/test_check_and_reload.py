@@ -4,10 +4,11 @@
 import os
 import pathlib
 import shutil
+import tempfile
 import unittest
 
 from support.cluster import main, wait_for
-from support.commands import run
+from support.commands import output_of, run
 from support.secure_cluster import RELOADED, SecureCluster
 
 TOKEN = "the-root-token-of-this-test"
@@ -52,18 +53,22 @@ MISTAKES = {
 
 
 class Configuration(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.certificates = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="holdfast-test-"))
+        output_of("cert", "init", cls.certificates)
+        output_of("cert", "issue", f"--dir={cls.certificates}", "node", "127.0.0.1")
+        output_of("cert", "issue", f"--dir={cls.certificates}", "other", "10.0.0.9")
+
     def setUp(self):
         self.cluster = SecureCluster(1, lambda node: [f"--config={self.folder}/conf"])
         self.node, self.folder = self.cluster.nodes[0], pathlib.Path(self.cluster.path("etc"))
-        self.cluster.make("cert", "init", "good")
-        self.cluster.make("cert", "issue", "--dir=good", "node", "127.0.0.1")
-        self.cluster.make("cert", "issue", "--dir=good", "other", "10.0.0.9")
         self.mend()
         self.enterContext(self.cluster)
         self.cluster.wait_ready()
 
     def mend(self):
-        shutil.copytree(self.cluster.path("good"), self.folder, dirs_exist_ok=True)
+        shutil.copytree(self.certificates, self.folder, dirs_exist_ok=True)
         (self.folder / "logs").mkdir(exist_ok=True)
         (self.folder / "root.token").touch(0o600)
         overwrite("root.token", TOKEN)(self.folder)

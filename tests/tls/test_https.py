@@ -4,15 +4,17 @@ import contextlib
 import http.client
 import os
 import select
+import shutil
 import signal
 import socket
 import ssl
 import subprocess
+import tempfile
 import time
 import unittest
 
 from support.cluster import HANG_S, PATIENT, PROGRAM, main, wait_for
-from support.commands import Program, failed_start
+from support.commands import Program, failed_start, output_of
 from support.secure_cluster import RELOADED, SecureCluster
 
 PROBE_EVICT_AFTER_S = 0.05  # as in src/api/http_worker.c
@@ -30,13 +32,18 @@ def own(node):
 class Https(unittest.TestCase):
     threads = 0
 
+    @classmethod
+    def setUpClass(cls):
+        cls.certificates = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="holdfast-test-"))
+        output_of("cert", "init", cls.certificates)
+        output_of("cert", "issue", f"--dir={cls.certificates}", "server", "127.0.0.1")
+        output_of("cert", "issue", f"--dir={cls.certificates}", "alice")
+
     def setUp(self):
         self.cluster = SecureCluster(1, own, f"--http-threads={self.threads}", environment=PATIENT)
         self.cluster.plain_port = self.cluster.ports.take()
         self.addCleanup(self.cluster.close)
-        self.cluster.make("cert", "init", ".")
-        self.issue("server", "127.0.0.1")
-        self.issue("alice")
+        shutil.copytree(self.certificates, self.cluster.directory, dirs_exist_ok=True)
         self.node = self.cluster.nodes[0].start()
         wait_for("it is ready", lambda: getattr(self.plain("/readyz"), "status", 0) == 200)
 

@@ -76,10 +76,16 @@ class ClusterKey(Files):
 
 
 class Certificates(Files):
+    @classmethod
+    def setUpClass(cls):
+        cls.originals = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="holdfast-test-"))
+        for words in ["init"], ["issue", "node1", "127.0.0.1", "localhost"]:
+            command = [os.path.abspath(PROGRAM), "cert", *words]
+            subprocess.run(command, stdout=subprocess.DEVNULL, cwd=cls.originals, timeout=HANG_S, umask=0, check=True)
+
     def setUp(self):
         super().setUp()
-        self.run_command("cert", "init")
-        self.run_command("cert", "issue", "node1", "127.0.0.1", "localhost")
+        shutil.copytree(self.originals, self.dir, dirs_exist_ok=True)  # keeps the modes
 
     def path(self, name):
         return os.path.join(self.dir, name)
