@@ -130,6 +130,10 @@ class FullPipe(unittest.TestCase):
     def setUp(self):
         self.cluster = Cluster(1, "--log-level=debug")
         self.node = self.cluster.nodes[0]
+        self.config = pathlib.Path(self.cluster.directory, *["x" * 250] * 3)
+        self.config.parent.mkdir(parents=True)
+        self.config.touch()
+        self.cluster.extra += (f"--config={self.config}",)
         os.mkfifo(self.node.log_path)
         self.pipe = os.open(self.node.log_path, os.O_RDWR | os.O_NONBLOCK)
         self.addCleanup(os.close, self.pipe)
@@ -139,10 +143,11 @@ class FullPipe(unittest.TestCase):
 
     def test_lines_are_dropped_and_counted_while_the_node_serves(self):
         def dropped():
-            for _ in range(100):
-                self.assertEqual(self.node.request("POST", "/admin/reload").status, 200)
+            for _ in range(20):
+                self.assertEqual(self.node.request("POST", "/admin/reload").status, 400)
             return series(metrics(self.node))["holdfast_stderr_dropped_lines_total"]
 
+        self.config.unlink()  # Each reload now logs the long path, so a few hundred fill the queue.
         wait_for("lines are dropped", dropped, every=0)
         write(self.node, "key", b"value")
         text = bytearray()
