@@ -1,4 +1,4 @@
-"""Checks each cell of the access table in docs/reference/access-control.md against running nodes."""
+"""Checks each cell of the access table in docs/about/security.md against running nodes."""
 
 import json
 import os
@@ -27,7 +27,7 @@ ROWS = {
 
 def documented():
     """{row: [cell, ...]} of the table whose head names the columns."""
-    with open(f"{TOP}/docs/reference/access-control.md", encoding="utf-8") as file:
+    with open(f"{TOP}/docs/about/security.md", encoding="utf-8") as file:
         lines = file.read().splitlines()
     head = lines.index("| | " + " | ".join(COLUMNS) + " |")
     rows = {}
