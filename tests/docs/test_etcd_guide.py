@@ -14,6 +14,7 @@ from support.manual import ManualCluster, PracticeCluster, missing_lines
 
 CLIENTS, MIGRATE = "docs/etcd/index.md", "docs/etcd/migrate.md"
 USERS, DIFFERENCES = "docs/reference/etcd-users.md", "docs/reference/etcd-differences.md"
+TOKENS = "docs/operations/tokens.md"
 COPY = "Step 2: Copy while etcd is in use"
 ENDPOINT = "export ETCDCTL_ENDPOINTS=localhost:8001\n"
 
@@ -91,6 +92,8 @@ class Sentences(unittest.TestCase):
             f"etcdctl user add root:lost; etcdctl user grant-role root root; {self.take(USERS, 'etcdctl auth enable')}"
         )
         self.assertEqual(self.node.get("key").status, 401)
+        self.cluster.follow(TOKENS, "Users with passwords", replace={"PASSWORD": "lost"})
+        self.assertIn("admin (token)", self.paste("holdfast whoami --token-file=admin.token"))
         # Without a terminal, etcdctl reads the password only with this flag.
         self.paste(f"echo new | {self.take(USERS, 'etcdctl --user')} --interactive=false")
         self.paste(f"{self.take(USERS, 'etcdctl auth disable')} --user root:new")

@@ -89,10 +89,9 @@ class ProgramAndCurl(unittest.TestCase):
     def restore_fixtures(self):
         """Some examples delete or overwrite what others need."""
         self.assertEqual(self.cluster.nodes[0].put("hello", b"world").status, 200)
-        for name in "worker.token", "login.token":
-            path = pathlib.Path(self.cluster.directory, name)
-            path.write_text(self.token, "ascii")
-            path.chmod(0o600)
+        path = pathlib.Path(self.cluster.directory, "worker.token")
+        path.write_text(self.token, "ascii")
+        path.chmod(0o600)
 
     def complaint(self, example):
         """Runs the example.  Returns its output if the command was not understood, and otherwise None."""
