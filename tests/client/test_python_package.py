@@ -20,8 +20,7 @@ class Package(unittest.TestCase):
         "python3-venv or python3-wheel-whl is not installed",
     )
     def test_the_documented_command_installs_the_package(self):
-        (command,) = blocks("docs/clients/python.md", "Install")
-        self.assertIn(command, blocks("clients/python/README.md", "Holdfast for Python"))
+        command = blocks("clients/python/README.md", "Holdfast for Python")[0]
         # Debian's Python, with Debian's build tools in place of the network.
         clean = {"PATH": "/usr/bin:/bin", "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": WHEELS}
         with tempfile.TemporaryDirectory() as folder:

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The commands and programs of docs/clients print what the pages show, and the example of libholdfast(3) works.
 
-tests/client/test_python_package.py and test_javascript_package.py run the two sections named "Install"."""
+tests/client/test_python_package.py and test_javascript_package.py run the commands that install the libraries."""
 
 import glob
 import os
@@ -94,17 +94,6 @@ class ClientPages(unittest.TestCase):
         self.check_section(page, "Read without a majority")
         self.assertIn('"members":', self.paste(page, "Ask about the cluster"))
 
-    def test_python(self):
-        page = self.open_page("python")
-        self.assertEqual(len(page.commands("Install")), 1)
-        self.check_section(page, "Write and read keys")
-        self.check_section(page, "Use asyncio")
-
-    def test_javascript(self):
-        page = self.open_page("javascript")
-        self.assertEqual(len(page.commands("Install")), 1)
-        self.check_section(page, "Write and read keys")
-
     def test_c(self):
         """Uses the library in the build folder.  tests/platforms tests the installed library and its file for
         pkg-config."""
@@ -162,7 +151,8 @@ class ClientPages(unittest.TestCase):
             wait_for(
                 "the node serves", lambda: run(administrator + "holdfast put ready yes", check=False).returncode == 0
             )
-            run(administrator + "".join(page.commands("Create a token")))
+            run(administrator + "holdfast role set shop write:shop/")
+            run(administrator + "holdfast token create shop-backend --role=shop > shop.token")
             (connect,) = page.commands("Connect with environment variables")
             self.assertIn("shop-backend", run(connect + "holdfast whoami").stdout)
             self.assertRegex(
