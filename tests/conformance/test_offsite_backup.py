@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The rclone commands of docs/operations/offsite-backup.md copy a growing backup to a real S3 server, SeaweedFS, in
+"""The rclone commands of docs/operations/backup.md copy a growing backup to a real S3 server, SeaweedFS, in
 encrypted form.  After the cluster and the backup's folder are lost, the guide's commands restore the cluster from
 there.  No accident in the backup's folder makes those commands destroy the last good copy."""
 
@@ -18,7 +18,7 @@ from support.follower import Follower, exported
 from support.guides import blocks
 from support.manual import PracticeCluster
 
-GUIDE = "docs/operations/offsite-backup.md"
+GUIDE = "docs/operations/backup.md"
 SECRET = "a value that the bucket must not show"
 (SET_UP,), (COPY,) = blocks(GUIDE, "Set up rclone"), blocks(GUIDE, "Copy the backup")
 (FETCH,), (PRUNE,) = blocks(GUIDE, "Fetch and check the copy"), blocks(GUIDE, "Delete old copies")
@@ -149,7 +149,7 @@ class OffsiteBackup(unittest.TestCase):
         follow(FETCH)
         cluster.follow(
             "docs/operations/restore.md",
-            "Restore from a continuous backup",
+            "Take the newest moment",
             "Restore from a backup file",
             "Start the new cluster",
             replace={"/backup": "fetched", "monday": "newest"},

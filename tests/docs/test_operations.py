@@ -14,12 +14,8 @@ from support.dns import Dns
 from support.guides import Page, blocks
 from support.manual import ManualCluster, PracticeCluster, missing_lines
 
-BACKUP, CONTINUOUS, RESTORE = (
-    "docs/operations/backup.md",
-    "docs/operations/continuous-backup.md",
-    "docs/operations/restore.md",
-)
-CONFIGURE, DRILL, UNDO = "docs/operations/configure.md", "docs/operations/test-backup.md", "docs/operations/undo.md"
+BACKUP, RESTORE = "docs/operations/backup.md", "docs/operations/restore.md"
+CONFIGURE, UNDO = "docs/operations/configure.md", "docs/operations/undo.md"
 ADD, REPLACE, MOVE = "docs/operations/add-node.md", "docs/operations/replace-node.md", "docs/operations/move-node.md"
 RECOVER, TROUBLESHOOTING = "docs/operations/lost-majority.md", "docs/operations/troubleshooting.md"
 DNS = "docs/operations/dns-discovery.md"
@@ -94,12 +90,12 @@ class EverydayTasks(SharedCluster):
 
     def test_a_backup_is_restored_next_to_the_running_cluster(self):
         keys = int(self.paste("holdfast list --count"))
-        self.follow(DRILL, "Restore the backup as a test node")
+        self.follow(BACKUP, "Restore the backup as a test node")
         drill = self.cluster.node("drill")
-        self.assertRegex(self.follow(DRILL, "Check the data"), rf"(?m)^drill .* leader .* \d{{13,14}} +{keys} ")
+        self.assertRegex(self.follow(BACKUP, "Check the data"), rf"(?m)^drill .* leader .* \d{{13,14}} +{keys} ")
         self.assertEqual(drill.get("other").status, 401)
         drill.stop()
-        self.follow(DRILL, "Clean up")
+        self.follow(BACKUP, "Clean up")
         self.assertEqual([name for name in os.listdir(self.cluster.directory) if "drill" in name], ["drill.log"])
 
 
@@ -186,15 +182,15 @@ class Changes(unittest.TestCase):
         self.assertEqual(self.start_restored_cluster(), b"saved")
 
     def test_back_up_continuously_and_restore(self):
-        (command,) = blocks(CONTINUOUS, "Start the backup")
-        (shown,) = Page(CONTINUOUS).outputs("Start the backup")
+        (command,) = blocks(BACKUP, "Back up continuously")
+        (shown,) = Page(BACKUP).outputs("Back up continuously")
         with self.cluster.shell(f"exec timeout 600 {command.replace('/backup', './backup')}") as follower:
             try:
                 output = "".join(follower.stdout.readline() for _ in shown.splitlines())
                 self.assertEqual(missing_lines(shown.replace("/backup", "./backup"), output), [])
                 self.assertEqual(self.node("node1").put("key", b"good").status, 200)
                 before_mistake = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="milliseconds")
-                self.follow(CONTINUOUS, "Check the backup", replace=IN_TEST_DIRECTORY)
+                self.follow(BACKUP, "Check the continuous backup", replace=IN_TEST_DIRECTORY)
                 self.assertEqual(self.node("node1").put("key", b"mistake").status, 200)
                 wait_for(
                     "the backup has the write",
@@ -205,12 +201,12 @@ class Changes(unittest.TestCase):
                 follower.send_signal(signal.SIGTERM)
                 follower.communicate()
         self.lose_all_nodes()
-        self.follow(RESTORE, "Restore from a continuous backup", replace=IN_TEST_DIRECTORY)
+        self.follow(RESTORE, "Take the newest moment", replace=IN_TEST_DIRECTORY)
         self.follow(RESTORE, "Restore from a backup file", replace={"monday": "newest"})
         self.assertEqual(self.start_restored_cluster(), b"mistake")
         self.lose_all_nodes()
         self.follow(
-            RESTORE, "Restore an earlier moment", replace={**IN_TEST_DIRECTORY, "2026-12-25T09:30:00Z": before_mistake}
+            RESTORE, "Go back to a chosen minute", replace={**IN_TEST_DIRECTORY, "2026-12-25T09:30:00Z": before_mistake}
         )
         self.follow(RESTORE, "Restore from a backup file", replace={"monday": "earlier"})
         self.assertEqual(self.start_restored_cluster(), b"good")

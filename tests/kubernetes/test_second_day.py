@@ -32,7 +32,7 @@ from support.cluster import main, wait_for
 from support.guides import blocks
 
 GUIDE, RESTORE = "docs/operations/kubernetes.md", "docs/operations/kubernetes-restore.md"
-SECRETS, OFFSITE = "docs/operations/kubernetes-secrets.md", "docs/operations/offsite-backup.md"
+SECRETS, OFFSITE = "docs/operations/kubernetes-secrets.md", "docs/operations/backup.md"
 
 
 def certificates():

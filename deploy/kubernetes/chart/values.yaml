@@ -128,7 +128,7 @@ backup:
   # Only for nightly.
   schedule: "17 3 * * *"
   # Choose storage that does not fail together with that of the nodes.  It needs space for keep + 1
-  # nightly backups, or as docs/operations/continuous-backup.md says.
+  # nightly backups, or as docs/operations/backup.md says.
   storage:
     size: 40Gi
     className: ""
