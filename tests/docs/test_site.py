@@ -98,7 +98,7 @@ class Site(unittest.TestCase):
             "#expiring-keys",
             "holdfast-server.8.html#upgrades",
             "holdfast-server.8.html#--quota",
-            "holdfast.1.html#when-old-members-return",
+            "holdfast.1.html#the-revision-after-a-restore",
         ):
             self.assertIn(f'href="{link}"', api)
         self.assertIn('href="holdfast-api.7.html#post-txn"', self.article("reference/openapi.html"))

@@ -53,7 +53,7 @@ def advised_command(node):
 
 def documented_command(node, name):
     """The manual's example of a subcommand, changed from node1 to this node."""
-    command = inline_command("docs/reference/split-clusters.md", f"holdfast {name} --data-dir=")
+    command = inline_command("docs/operations/lost-majority.md", f"holdfast {name} --data-dir=")
     return command.replace("node1", node.name).replace("--data-dir=data", f"--data-dir={os.path.dirname(node.data)}")
 
 
