@@ -119,7 +119,7 @@ witness:
   sidecars: []
 
 backup:
-  # none, continuous or nightly.  With continuous, each write is in the backup within a second.
+  # none, continuous or nightly.  With continuous, each write is saved as it happens.
   # With nightly, one backup is made on a schedule.
   mode: none
   # For continuous, how far back a restore can go: a number of days, or a time such as 36h.
