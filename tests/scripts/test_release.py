@@ -18,6 +18,7 @@ step=${0##*/}
 echo "$step" >>build-calls
 case $2 in --resume=*) mkdir -p "${2#*=}" && echo "$step" >>"${2#*=}/calls" && cp "${2#*=}/calls" build-resumed ;; esac
 [ "$step" != "$EDITS" ] || { echo more >>src/a.c && git commit -qam "during a step"; }
+[ "$step" != "$REPAIRS" ] || echo more >>src/a.c
 [ "$step" != "$FAILS" ] || { echo "the test's output" >build-test.log && echo "failed: build-test.log"; exit 1; }
 [ "$step" != pack-clients ] || touch "$1/holdfast-1.2.3-npm.tgz" "$1/holdfast-1.2.3.whl"
 mkdir -p build-distcheck build-deb build-static/release
@@ -129,8 +130,8 @@ class Release(unittest.TestCase):
         self.assertEqual(attempts("tsan"), 1)
 
     def test_the_record_of_each_failure_outlives_later_attempts_and_commits(self):
-        for _ in range(2):
-            self.release("tsan", FAILS="tsan", says="tsan FAILED")
+        self.release("tsan", FAILS="tsan", says="tsan FAILED")
+        self.release("tsan", FAILS="tsan", REPAIRS="tsan", says="tsan FAILED")
         self.commit("src/b.c")
         self.release()
         self.assertEqual(self.output.count("an earlier attempt failed: build-release/failures/"), 2)
