@@ -12,10 +12,13 @@ import tempfile
 import unittest
 
 TOP = pathlib.Path(__file__).parents[2]
+OUTCOMES = "FAILS", "HANGS", "SKIPS", "LEAKS"  # each variable names the program that has this outcome
 PROGRAM = """#!/bin/sh
 [ "$1" != --build ] || exit 0
 case "$0 $*" in
 *$FAILS*) echo "an invariant is broken"; exit 1 ;;
+*$HANGS*) exec sleep 600 ;;
+*$SKIPS*) exit 77 ;;
 *$LEAKS*) echo "==1==ERROR: LeakSanitizer: detected memory leaks" ;;
 esac
 """
@@ -43,7 +46,7 @@ class Search(unittest.TestCase):
         ran = subprocess.run(
             ["scripts/search", "--no-install", *arguments],
             cwd=self.top,
-            env={"PATH": os.environ["PATH"], "FAILS": "never", "LEAKS": "never", **environment},
+            env={"PATH": os.environ["PATH"], **dict.fromkeys(OUTCOMES, "never"), **environment},
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
@@ -67,6 +70,13 @@ class Search(unittest.TestCase):
         self.search("1s", "chaos")
         log = (self.top / re.search(r"found: (.*chaos.*)", output)[1]).read_text("utf-8")
         self.assertRegex(log, r"\ntests/run tests/chaos/chaos.py .*--seed \d+.*\nan invariant is broken\n")
+
+    def test_a_hang_is_a_finding(self):
+        output = self.search("1s", "tests", status=1, HANGS="test_a.py", HOLDFAST_SEARCH_HANG="1s")
+        self.assertIn("\n1 findings\n", output)
+
+    def test_a_run_that_the_machine_cannot_make_is_no_finding(self):
+        self.assertRegex(self.search("1s", "chaos", SKIPS="chaos.py"), r"chaos \d+ s skipped")
 
     def test_a_duration_needs_its_unit(self):
         for arguments in (), ("10",), ("10m", "sim"), ("3s",):

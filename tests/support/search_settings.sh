@@ -1,6 +1,7 @@
 # shellcheck shell=sh
 # The rounds of `scripts/search tests`, which runs the tests that name one of these variables.  Each run has a new seed,
-# and is never cut off, so it should take only minutes.  The first lines of each test explain the variables that it reads.
+# and is not cut off when the search ends, so it should take only minutes.
+# The first lines of each test explain the variables that it reads.
 export HOLDFAST_DEFRAG_KILLS=50
 export HOLDFAST_ETCD_REQUESTS=50000
 export HOLDFAST_FENCING_ROUNDS=30
