@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""The requests of test_every_route.py, to a cluster without optional features."""
+"""The requests of test_every_route.py, to a cluster without optional features.  That file explains
+HOLDFAST_ROUTES and HOLDFAST_ROUTES_ON_BOTH."""
 
 from route_requests import ETCD, REST
 from test_every_route import Fixture, Walk

@@ -69,7 +69,7 @@ class Search(unittest.TestCase):
         self.assertRegex(output, r"(?s)chaos \d+ s FOUND.*fuzz \d+ s ok.*tests \d+ s FOUND.*\n2 findings\n")
         self.search("1s", "chaos")
         log = (self.top / re.search(r"found: (.*chaos.*)", output)[1]).read_text("utf-8")
-        self.assertRegex(log, r"\ntests/run tests/chaos/chaos.py .*--seed \d+.*\nan invariant is broken\n")
+        self.assertRegex(log, r"\n\S+ tests/run tests/chaos/chaos.py .*--seed \d+.*\nan invariant is broken\n")
 
     def test_a_hang_is_a_finding(self):
         output = self.search("1s", "tests", status=1, HANGS="test_a.py", HOLDFAST_SEARCH_HANG="1s")

@@ -5,7 +5,7 @@ time out, all of it rightly.
 
     setUpModule = ram_disk.use_in_module
 
-Without enough shared memory, the files stay on the disk."""
+With HOLDFAST_ON_DISK (check-long, whose data is large), or without enough shared memory, the files stay on the disk."""
 
 import contextlib
 import os
@@ -21,7 +21,7 @@ FREE_MIN = 4 << 30
 def environment():
     """The variables that make a program create its temporary files there."""
     usable = os.access(FOLDER, os.W_OK) and shutil.disk_usage(FOLDER).free >= FREE_MIN
-    return {"TMPDIR": FOLDER} if usable else {}
+    return {"TMPDIR": FOLDER} if usable and "HOLDFAST_ON_DISK" not in os.environ else {}
 
 
 @contextlib.contextmanager

@@ -2,7 +2,7 @@
 """etcd's own end-to-end tests, unchanged, with the script `etcd` in the place of its server.
 
 HOLDFAST_E2E: a regular expression that selects tests, also those in e2e_exceptions.txt.
-HOLDFAST_JOBS: tests at a time (1); most have a fixed deadline of 15 seconds.
+HOLDFAST_JOBS: tests at a time (2); most have a fixed deadline of 15 seconds.
 """
 
 import concurrent.futures
@@ -78,7 +78,7 @@ class EndToEnd(unittest.TestCase):
             chosen = list(filter(re.compile(os.environ.pop("HOLDFAST_E2E")).search, names))
         else:
             chosen = sorted(set(names) - exceptions(names))
-        with concurrent.futures.ThreadPoolExecutor(env_int("HOLDFAST_JOBS", 1)) as pool:
+        with concurrent.futures.ThreadPoolExecutor(env_int("HOLDFAST_JOBS", 2)) as pool:
             failed = [name for name, good in zip(chosen, pool.map(self.passes, chosen)) if not good]
         print(f"of {len(names)} tests, {len(chosen)} ran and {len(chosen) - len(failed)} passed")
         self.assertTrue(chosen)

@@ -5,7 +5,7 @@ It exits when two clients hold a lock, disagree on a leader, miss an event, or l
 `election` ignores the errors of Campaign, so after a failed call it reports nonsense or hangs,
 with a real etcd too.  It is then replaced by a new one.
 
-HOLDFAST_ROUNDS: leaders to kill (10).
+HOLDFAST_ROUNDS: leaders to kill (20).
 """
 
 import contextlib
@@ -62,7 +62,7 @@ class Runner(unittest.TestCase):
             for name, (flags, _) in RUNNERS.items():
                 start(name, *flags)
             wait_for_progress()
-            for _ in range(env_int("HOLDFAST_ROUNDS", 10)):
+            for _ in range(env_int("HOLDFAST_ROUNDS", 20)):
                 leader = cluster.wait_ready()
                 leader.kill()
                 cluster.wait_ready()
