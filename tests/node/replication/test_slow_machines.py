@@ -3,7 +3,7 @@ than the others costs its node the leadership.
 
 Each flush or round trip here takes longer than the longest election timeout.  If that alone caused elections or alarms,
 no write would ever pass without one.  A node that waits for a processor rightly causes them too, so the clients try
-again until one write does.  tests/node/health/test_latency.c counts the terms, in virtual time.
+again until one round does.  tests/node/health/test_latency.c counts the terms, in virtual time.
 
 HOLDFAST_FLUSH_MS: how slow (750; 2000 in check-long)."""
 
@@ -36,21 +36,26 @@ def takes_write(node, value=b""):
     return False
 
 
+def count_alarms(node):
+    return node.log().count("the disk is not responding")
+
+
 def expect_service(cluster, value=b""):
     """One client at each node, all at once."""
 
-    def disturbances(node):
-        return node.status()["term"], node.log().count("the disk is not responding")
+    def disturbances():
+        return [(node.status()["term"], count_alarms(node)) for node in cluster.nodes]
 
-    def serves_undisturbed(node):
-        before = disturbances(node)
-        return takes_write(node, value) and node.get(node.name).body == value and disturbances(node) == before
+    def serves(node):
+        return takes_write(node, value) and node.get(node.name).body == value
 
-    def client(node):
-        wait_for(f"{node.name} serves a write and a read in one term, with no alarm", lambda: serves_undisturbed(node))
+    def serve_undisturbed():
+        before = disturbances()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            served = list(pool.map(serves, cluster.nodes))
+        return all(served) and disturbances() == before
 
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        list(pool.map(client, cluster.nodes))
+    wait_for("each node serves a write and a read in one term, with no alarm", serve_undisturbed)
 
 
 def expect_measured(cluster, figure, at_least_ms):
@@ -72,6 +77,7 @@ class SlowMachines(unittest.TestCase):
             cluster.wait_ready()
             cluster.set_machine(SLOW_DISK)
             expect_service(cluster)
+            self.assertEqual(count_alarms(cluster.nodes[0]), 0)
 
     def test_three_nodes_serve_and_fail_over_on_slow_disks(self):
         with ChaosCluster(3, environment=NARROW_TIMEOUTS) as cluster:
