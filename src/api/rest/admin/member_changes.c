@@ -62,21 +62,21 @@ static bool path_member(struct call *call, const char *action, struct problem *p
 
 /* Responds to a failed membership change with its error, and with a hint that fits the cause.  If
  * an unhealthy voter puts the quorum at risk, the hint says to repair or remove that voter first.
- */
+ * But if the change may have been made, the operator must find that out before anything else. */
 static void fail_change(struct call *call)
 {
     const struct op *op = &call->op;
     char hint[160] = "";
     if (op->err == ERR_CHANGE_UNDER_WAY)
         snprintf(hint, sizeof hint, "try again when the current change has finished");
-    if (op->outcome == OUTCOME_UNKNOWN)
-        snprintf(hint, sizeof hint, "GET /cluster/%s shows whether the change was made",
-                 call_member_change(call)->type == MEMBER_FINALIZE ? "info" : "members");
     if (op->err == ERR_QUORUM_AT_RISK && op->change.unhealthy != 0)
         snprintf(hint, sizeof hint,
                  "start or repair that member; if it is lost for good, remove it first: holdfast "
                  "member remove %016" PRIx64,
                  op->change.unhealthy);
+    if (op->outcome == OUTCOME_UNKNOWN)
+        snprintf(hint, sizeof hint, "GET /cluster/%s shows whether the change was made",
+                 call_member_change(call)->type == MEMBER_FINALIZE ? "info" : "members");
     if (op->elsewhere)
         call_fail_op(call);
     else
