@@ -1,5 +1,6 @@
 /* test_backup_runs.c - writes the folder of a continuous backup, and tests what can be read from
  * it, which state a moment names, and what expires. */
+#include "tests/storage/crash.h"
 #include "tests/support/test.h"
 
 #include <backup/backup_choice.h>
@@ -18,9 +19,11 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+TEST_SETTINGS(.before_all = test_keep_files_in_ram);
+
 enum { REAL = 3, EMPTY = 4 }; /* Two timelines. */
 
-static char folder[64], head[SUMS_PATH_MAX];
+static char folder[256], head[SUMS_PATH_MAX];
 static struct run_writer writer;
 static struct backup_listing listing;
 
@@ -51,7 +54,8 @@ static void add_checkpoint(void)
 /* The first run begins with a checkpoint at index 10, at the time 1000. */
 static void create_folder(void)
 {
-    strcpy(folder, "/tmp/holdfast-runs-XXXXXX");
+    const char *base = getenv("TMPDIR");
+    snprintf(folder, sizeof folder, "%s/holdfast-runs-XXXXXX", base != NULL ? base : "/tmp");
     ck_assert_ptr_nonnull(mkdtemp(folder));
     backup_listing_path(folder, HEAD_NAME, head);
     ck_assert_int_eq(run_writer_open(&writer, list()), 0);
@@ -216,6 +220,40 @@ TEST(a_run_continues_after_a_crash_and_finished_files_stay_as_they_are)
     ck_assert_uint_eq(newest(), 13);
     ck_assert_uint_eq(listing.runs[0].segments[1].end.index, 12);
     remove_folder();
+}
+
+static void save_and_report(void *arg)
+{
+    (void)arg;
+    save();
+    crash_shared->durable = (unsigned)writer.head.end.index;
+    add_checkpoint();
+    save();
+    crash_shared->durable = (unsigned)writer.head.end.index;
+}
+
+/* A killed process loses no writes, so only a power loss shows a missing flush. */
+TEST(a_power_loss_at_any_step_leaves_an_intact_run_with_all_committed_entries)
+{
+    enum { LOSSES_PER_STEP = 8 }; /* These seeds lose each subset of two unflushed writes. */
+    bool has_ended = false;
+    for (unsigned i = 0; !has_ended; i++) {
+        struct crash_shared *shared = crash_shared_new();
+        shared->die_at = 1 + i / LOSSES_PER_STEP;
+        shared->power_loss = true;
+        shared->seed = i % LOSSES_PER_STEP;
+        create_folder();
+        shared->durable = (unsigned)writer.head.end.index;
+        has_ended = crash_wait(crash_start(shared, save_and_report, NULL), shared);
+        const raft_index end = newest();
+        ck_assert_msg(end >= shared->durable, "entry %u is not restorable after step %u, %s",
+                      shared->durable, shared->die_at, shared->where);
+        crash();
+        save();
+        ck_assert_uint_eq(newest(), end + 1);
+        remove_folder();
+        crash_shared_free(shared);
+    }
 }
 
 TEST(a_copy_with_an_older_head_is_read_to_its_last_file_but_not_continued)
