@@ -229,7 +229,19 @@ class ContinuousBackup(BackupTest):
         done = covered(self.folder)[0]
         self.assertEqual(done.returncode, 0)
         self.assertIn(f"warning  run 1: {newest} is damaged", done.stdout)
-        self.follow().prints("holdfast: making a checkpoint, because files are missing or damaged")
+        follower = self.follow("--checkpoint-every=1s")
+        follower.prints("holdfast: making a checkpoint, because files are missing or damaged")
+
+        # Damaged checkpoints do not count among the two that stay, even if their beginnings are intact.
+        def intact():
+            return [checkpoint for checkpoint in follower.checkpoints() if checkpoint != newest]
+
+        follower.wait_until("three checkpoints are old enough to expire", lambda: len(intact()) >= 5).stop()
+        expired, needed, *later = intact()
+        for checkpoint in later:
+            checkpoint.write_bytes(flipped(checkpoint.read_bytes(), -600))
+        self.follow("--keep=1s").wait_until("the oldest checkpoint is removed", lambda: not expired.exists()).stop()
+        self.assertIn(needed, follower.checkpoints())
 
     def test_a_revision_in_a_block_of_a_backlog_needs_no_later_block(self):
         node = self.start(1)
