@@ -78,7 +78,7 @@ class BackupFrom(unittest.TestCase):
         cluster, token = self.cluster, f"--token-file={root_file(self.cluster)}"
         auth = "--auth", f"--root-token-file={root_file(cluster)}"
         cluster.extra, cluster.token = auth, ROOT
-        node, follower = self.start(token)
+        node, follower = self.start(token, "--checkpoint-every=1s")
 
         def command(*words):
             return output_of(*words, token, f"--endpoints={node.url}", "--timeout=60s")
@@ -90,9 +90,12 @@ class BackupFrom(unittest.TestCase):
         put(node, f"leased?lease={lease}")
         command("role", "set", "app", "read:app/")
         at, wanted = f"--at={put(node, 'expiring?ttl=30d')}", state()
-        ask(node, "DELETE", f"/leases/{lease}")
+        # These changes make no revision.  So a checkpoint has the wanted revision, but not the wanted state.
         command("role", "set", "app", "write:app/")
         command("token", "create", "later", "--role=app")
+        index = node.status()["applied_index"]
+        follower.wait_until("a checkpoint has the changes", lambda: int(follower.checkpoints()[-1].stem) >= index)
+        ask(node, "DELETE", f"/leases/{lease}")
         follower.wait_saved(put(node, "expiring"))
         # The second run is far ahead of the clock, from which a restore otherwise takes its revision.
         restore_anew(cluster, self.folder, f"--min-revision={9 * 10**13}")
