@@ -7,6 +7,7 @@ import random
 import re
 import shutil
 import subprocess
+import tempfile
 import time
 import unittest
 
@@ -74,6 +75,20 @@ class Revisions(unittest.TestCase):
         faults.set(disk.WALL_MS, offset_ms)
         return faults.environment()
 
+    def assert_only_equal_restores_agree(self, file, other_file):
+        """Nodes that would begin with different states must get different cluster ids."""
+
+        def cluster_id(*words):
+            flags = "--id=a", "--raft-addr=127.0.0.1:1", "--peers=127.0.0.1:2"
+            with tempfile.TemporaryDirectory(dir=os.path.dirname(file)) as directory:
+                output = output_of("restore", *words, *flags, f"--data-dir={directory}/data")
+            return re.search(r"new cluster (\w+)", output)[1]
+
+        ways = [file], [other_file], [file, f"--min-revision={LIMIT // 2}"], [file, f"--min-revision={LIMIT // 2 + 1}"]
+        ids = [cluster_id(*way) for way in ways]
+        self.assertEqual(len(set(ids)), len(ways), ids)
+        self.assertEqual(cluster_id(*ways[-1]), ids[-1])
+
     def test_fencing_tokens_grow_whichever_backup_is_restored_and_however_often(self):
         with Cluster(1) as cluster:
             node = cluster.wait_ready()
@@ -124,6 +139,8 @@ class Revisions(unittest.TestCase):
             written = ask(node, "PUT", "/kv/k/a", {"value": "1"}).json()["revision"]
             ask(node, "PUT", "/kv/k/b", {"value": "2"})
             file, saved = save(node, "backup"), contents(node)
+            ask(node, "PUT", "/kv/k/c", {"value": "3"})
+            self.assert_only_equal_restores_agree(file, save(node, "later"))
             cluster = Cluster(3)
             stack.push(cluster)
             for days, node in enumerate(cluster.nodes):
