@@ -8,6 +8,7 @@
 #include <statemachine/statemachine_reads.h>
 #include <wire/command/command_lease.h>
 #include <wire/command/command_program.h>
+#include <wire/frame/frame.h>
 
 #include <stdio.h>
 
@@ -185,6 +186,63 @@ TEST(a_write_that_a_snapshot_may_contain_is_not_sent_again)
     ck_assert_uint_eq(cluster_node(cluster, follower)->stats.snapshots_installed, 1);
     ck_assert_int_eq(op.outcome, OUTCOME_UNKNOWN);
     ck_assert_uint_eq(final_revision(), before + 51);
+    cluster_free(cluster);
+}
+
+/* The follower learns from the snapshot itself that the term of its write is over. */
+TEST(a_write_that_a_snapshot_of_a_later_term_may_contain_is_not_sent_again)
+{
+    struct client_op op, transfer;
+    start(4);
+    uint64_t before = final_revision();
+    cluster_link(cluster, leader, follower, false);
+    cluster_link(cluster, third, follower, false);
+    client_put(cluster, follower, &op, "k", "v", HOUR_MS);
+    put(leader, "other", "");
+    client_transfer(cluster, leader, &transfer, cluster_id(cluster, third), HOUR_MS);
+    must_succeed(&transfer);
+    for (int i = 1; i < 50; i++)
+        put(third, "other", "");
+    cluster_run(cluster, 5000);
+    ck_assert(!op.done);
+    cluster_isolate(cluster, follower, false);
+    client_wait(&op);
+    ck_assert_uint_eq(cluster_node(cluster, follower)->stats.snapshots_installed, 1);
+    ck_assert_msg(final_revision() == before + 51, "the write must be applied once");
+    ck_assert_int_eq(op.outcome, OUTCOME_UNKNOWN);
+    cluster_free(cluster);
+}
+
+static void copy_forwarded_write(void *arg, struct slice frames)
+{
+    static struct frame_scratch scratch;
+    struct blob **copy = arg;
+    for (struct frame frame; frame_decode(&frames, &scratch, &frame) == OK;)
+        if (frame.type == FRAME_FORWARD && *copy == NULL)
+            *copy = frame_encode(&frame);
+}
+
+/* The restarted node no longer knows that it has committed the write.  If it refused the duplicate
+ * as "not applied", the follower would send the write to the next leader. */
+TEST(a_restarted_leader_does_not_refuse_a_duplicate_of_a_write_that_it_has_committed)
+{
+    struct client_op op;
+    struct blob *duplicate = NULL;
+    start(0);
+    uint64_t before = final_revision();
+    cluster_listen(cluster, leader, copy_forwarded_write, &duplicate);
+    cluster_link(cluster, leader, follower, false);
+    client_put(cluster, follower, &op, "k", "v", HOUR_MS);
+    while (statemachine_revision(cluster_node(cluster, leader)->sm) == before)
+        cluster_run(cluster, 1);
+    cluster_crash(cluster, leader, 0);
+    cluster_run(cluster, 5); /* The reply is lost. */
+    cluster_restart(cluster, leader);
+    cluster_link(cluster, leader, follower, true);
+    ck_assert(!op.done && duplicate != NULL);
+    ck_assert_int_eq(cluster_inject_frame(cluster, follower, leader, duplicate), VERDICT_ACCEPTED);
+    must_succeed(&op);
+    ck_assert_msg(final_revision() == before + 1, "the write must be applied once");
     cluster_free(cluster);
 }
 
