@@ -311,6 +311,38 @@ TEST(a_serializable_read_does_not_wait_for_a_majority_that_is_lost)
     cluster_free(cluster);
 }
 
+/* Heartbeats announce ever later commits while the follower is stalled.  It then catches up in
+ * several steps, and no step may count as more recent than it is. */
+TEST(a_follower_that_catches_up_never_understates_its_staleness)
+{
+    enum { WRITES = 3000 };
+    uint64_t acknowledged_ms[WRITES], reads_midway = 0;
+    start(0);
+    put_past_stalled_follower();
+    cluster_run(cluster, 500);
+    uint64_t before = statemachine_revision(cluster_node(cluster, leader)->sm);
+    for (int i = 0; i < WRITES; i++) {
+        put(leader, "k", "newer");
+        acknowledged_ms[i] = cluster_now(cluster);
+    }
+    cluster_run(cluster, 500);
+    cluster_hold_disk(cluster, follower, false);
+    uint64_t deadline_ms = cluster_now(cluster) + HOUR_MS;
+    const struct statemachine *sm = cluster_node(cluster, follower)->sm;
+    while (statemachine_revision(sm) < before + WRITES) {
+        struct client_op op;
+        client_get(cluster, follower, &op, "k", CONSISTENCY_STALE, HOUR_MS);
+        ck_assert(op.done && op.err == OK);
+        uint64_t n_applied = saturating_sub(op.revision, before);
+        uint64_t missing_for_ms = cluster_now(cluster) - acknowledged_ms[n_applied];
+        ck_assert_uint_ge(op.op.read.staleness_ms, missing_for_ms);
+        reads_midway += n_applied > 0;
+        ck_assert(cluster_step(cluster, deadline_ms));
+    }
+    ck_assert_uint_gt(reads_midway, 0);
+    cluster_free(cluster);
+}
+
 TEST(a_node_that_cannot_follow_the_log_gives_up_on_the_writes_of_a_former_leader)
 {
     struct client_op op;
