@@ -389,6 +389,35 @@ LOOP_TEST(a_keepalive_fails_if_its_entry_does_not_commit_in_time, 0, 2)
     cluster_free(cluster);
 }
 
+/* The disks delay the expiry's entry, but heartbeats still confirm the leader.  The keepalive is
+ * sent to each node in turn. */
+LOOP_TEST(a_keepalive_is_refused_once_the_expiry_is_proposed, 0, 3)
+{
+    struct cluster *cluster = start_three(1);
+    struct node *leader = leading(cluster);
+    struct op op = { .type = OP_KEEPALIVE, .keepalive.lease = LEASE };
+    commit(cluster, command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = TTL_MS }));
+    run_op(cluster, (uint32_t)_i, &op); /* Only the first keepalive of a term needs the disks. */
+    cluster_run(cluster, TTL_MS - 20);
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_hold_disk(cluster, i, true);
+    while (leader->stats.leases_expired == 0)
+        ck_assert(cluster_step(cluster, op.deadline_ms + TTL_MS));
+    op.deadline_ms = cluster_now(cluster) + TTL_MS;
+    op.user = NULL;
+    node_submit(cluster_node(cluster, (uint32_t)_i), &op);
+    cluster_run(cluster, 100);
+    ck_assert_ptr_nonnull(statemachine_lease(node_statemachine(leader), LEASE));
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_hold_disk(cluster, i, false);
+    cluster_run(cluster, 100);
+    ck_assert(!has_lease(cluster, (uint32_t)_i));
+    ck_assert_ptr_nonnull(op.user);
+    ck_assert_int_eq(op.err, ERR_NO_LEASE);
+    op_clear(&op);
+    cluster_free(cluster);
+}
+
 /* ---- a backlog of keys that are due together */
 
 enum { BACKLOG_KEYS = 12000, BACKLOG_BATCH = 1000, BACKLOG_KEY_MAX = 500 };
