@@ -1,4 +1,4 @@
-/* test_watch_reads.c - the limits on the memory that watches share: the remembered reads of
+/* test_watch_reads.c - what watches share, and the limits on its memory: the remembered reads of
  * changes, and the encodings that are stored in a page of changes. */
 #include "tests/statemachine/statemachine_fixture.h"
 #include "tests/support/test.h"
@@ -55,6 +55,38 @@ TEST(remembered_reads_are_limited_in_bytes)
     ck_assert(!is_remembered(huge));
     ck_assert(is_remembered(huge));
     ck_assert(!is_remembered(first));
+    watch_reads_clear(&recent);
+    machine_fini(&m);
+}
+
+TEST(only_watches_with_equal_settings_share_a_read)
+{
+    struct machine m;
+    machine_init(&m);
+    node.sm = m.sm;
+    const struct kv_position first = { .revision = put(&m, 1) };
+    const struct kv_position second = { .revision = put(&m, 1) };
+    const struct watch_cursor cursors[] = {
+        { .next = first },
+        { .next = second },
+        { .next = { .revision = first.revision, .sub = 1 } },
+        { .next = first, .lower = slice_text("a") },
+        { .next = first, .upper = slice_text("z") },
+        { .next = first, .match = slice_text("k*") },
+        { .next = first, .keys_only = true },
+        { .next = first, .previous = true },
+        { .next = first, .previous = true, .previous_from = second.revision },
+    };
+    enum { CURSORS = sizeof cursors / sizeof cursors[0] };
+    uint64_t before = node.stats.watch_reads;
+    for (unsigned i = 0; i < 2 * CURSORS; i++) {
+        struct watch_cursor cursor = cursors[i % CURSORS];
+        struct change_page *page;
+        node.work = WORK_SLICE;
+        ck_assert_int_eq(watch_reads_next(&recent, &node, &cursor, WORK_SLICE, &page), OK);
+        change_page_unref(page);
+        ck_assert_uint_eq(node.stats.watch_reads - before, min_u64(i + 1, CURSORS));
+    }
     watch_reads_clear(&recent);
     machine_fini(&m);
 }
