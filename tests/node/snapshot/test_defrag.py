@@ -212,6 +212,7 @@ class Defrag(unittest.TestCase):
             os.remove(node.data + "/filler")
             wait_for("writes work again", lambda: node.put("again", b"1").status == 200)
             self.assertEqual(db.count("data/"), 32)
+            wait_flushed(node)  # the failed defragmentation had suspended the flushes
 
     def test_a_backup_does_not_keep_the_file_that_a_defragmentation_replaces(self):
         for free_mb, outcome in (120, "moved a snapshot to a temp"), (52, "cannot move a snapshot"):
