@@ -95,9 +95,9 @@ static raft_index highest_known_index(const struct node *node, raft_term term)
     if (!node_is_witness(node))
         return raft_last_index(node->raft);
     /* A witness saves and acknowledges only an index and a term, not entries.  Its disk may have
-     * lost that index, but raft_last_index would hide the loss, because each heartbeat raises it to
-     * the leader's commit index.  So use `highest`, which is read from disk at startup, and rises
-     * only when this node sends an acknowledgement. */
+     * lost that index, but raft_last_position would hide the loss, because each heartbeat raises it
+     * to the leader's commit index.  So use `highest`, which is read from disk at startup, and
+     * rises only when this node sends an acknowledgement. */
     return node->receipts->highest.term == term ? node->receipts->highest.index : 0;
 }
 
