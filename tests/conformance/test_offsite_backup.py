@@ -152,7 +152,8 @@ class OffsiteBackup(unittest.TestCase):
             "Take the newest moment",
             "Restore from a backup file",
             "Start the new cluster",
-            replace={"/backup": "fetched", "monday": "newest"},
+            # This cluster has more keys than that of the page.
+            replace={"/backup": "fetched", "monday": "newest", "2 keys": "... keys", "2     8d0a": "...   8d0a"},
         )
         cluster.wait_ready()
         self.assertEqual((db.get("count").value, db.get("last").value), (count, SECRET.encode()))

@@ -25,12 +25,33 @@ setUpModule = ram_disk.use_in_module
 
 
 class ShownOutput(unittest.TestCase):
-    def test_numbers_and_order_may_differ_but_words_may_not(self):
-        shown = "node1 3aebbdfe4de41190 voter 15ms\nfree 2.0 KiB, ... none\n...\n"
-        self.assertEqual(missing_lines(shown, "free 183 B, quota none\nmore\nnode2  40186546e038aeda  voter  2s\n"), [])
-        self.assertEqual(len(missing_lines(shown, "free 183 B, quota none\nnode2 40186546e038aeda learner 2s\n")), 1)
-        self.assertEqual(missing_lines("voter\nvoter\n", "voter\n"), ["voter"])
-        self.assertEqual(missing_lines("up 21s\n", "up 0h10m\n"), [])
+    MEMBERS = "NAME  ROLE  LAG\nnode1  leader  0\nnode2  voter  0\n"
+
+    def test_what_varies_may_differ(self):
+        for shown, output in (
+            ("node1 3aebbdfe4de41190 15ms up 21s", "node1  40186546e038aeda  2s  up 0h10m"),
+            ("free 2.0 KiB, ... none\n...\nfirst", "first\nmore\nfree 183 B, quota none"),
+            ("revision 3 (2026-12-29T16:51:43.133Z)", "revision 17 (2027-01-04T01:02:03.004Z)"),
+            ("node1 leads in term 1", "node3 leads in term 2"),
+            ("... keys", "7 keys"),
+            (self.MEMBERS, "NAME  ROLE  LAG\nnode1  voter  3\nnode2  leader  0\n"),
+        ):
+            with self.subTest(shown):
+                self.assertEqual(missing_lines(shown, output), [])
+
+    def test_other_numbers_and_words_may_not_differ(self):
+        for shown, output in (
+            ("3 of 3 voters are up", "1 of 3 voters are up"),
+            ("holdfast_has_leader 1", "holdfast_has_leader 0"),
+            ("imported 2 keys, revision 7", "imported 0 keys, revision 7"),
+            ("node4 was removed", "node3 was removed"),
+            ("node3 localhost:9103", "node3 localhost:9003"),
+            ("voter\nvoter", "voter"),
+            (self.MEMBERS, self.MEMBERS.replace("voter", "learner")),
+            (self.MEMBERS, self.MEMBERS.replace("leader", "voter")),
+        ):
+            with self.subTest(shown):
+                self.assertEqual(len(missing_lines(shown, output)), 1)
 
 
 class EverydayTasks(SharedCluster):
@@ -40,11 +61,11 @@ class EverydayTasks(SharedCluster):
     def setUpClass(cls):
         cls.cluster = PracticeCluster().start()
         cls.follow, cls.paste = cls.cluster.follow, cls.cluster.paste
-        cls.paste("holdfast put other key")  # the pages show "keys" in the plural
+        cls.paste("holdfast put other key")  # the pages show two keys, so a test deletes those that it adds
 
     def test_install_and_plan(self):
         self.follow("docs/operations/install.md", "Check the installation")
-        self.follow("docs/operations/plan.md", "Measure your machines", replace={"0 retries": "0 retr..."})
+        self.follow("docs/operations/plan.md", "Measure your machines", replace={"0 retries": "..."})
 
     def test_monitor(self):
         self.follow("docs/operations/monitor.md", "Check the cluster by hand", "Collect metrics with Prometheus")
@@ -66,6 +87,7 @@ class EverydayTasks(SharedCluster):
         )
 
     def test_erase_a_value(self):
+        self.addCleanup(self.paste, "holdfast delete --prefix=app/")
         self.follow("docs/operations/erase-value.md", "Erase the value", "Check the result")
 
     def test_look_into_a_data_directory(self):
@@ -73,6 +95,7 @@ class EverydayTasks(SharedCluster):
         self.paste("test -s report.json")
 
     def test_undo(self):
+        self.addCleanup(self.paste, "holdfast delete --prefix=shop/")
         mistake = re.search(r"(?m)^deleted 2, revision (\d+)", self.follow(UNDO, "Make a mistake for practice"))
         self.follow(
             UNDO,

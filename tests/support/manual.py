@@ -19,19 +19,50 @@ LOOKS = re.compile(
 )
 # Output that comes with an exit status other than 0.
 FAILURE = re.compile(r'(?m)^(problem |holdfast: ")')
-# What differs between two runs: ids and digests, and numbers with their units.
-VARYING = re.compile(r"\b(?=[a-f]*\d)[0-9a-f]{8,}\b|(?:\d[\d.]*(?:[mµ]?s|[hm]))+\b|\d[\d.]*(?: [KMG]?i?B\b)?")
+# What differs between two runs.  Every other number must be as the page shows it, or the page writes `...` for it.
+VARYING = {
+    "time": r"\d{4}-?\d\d-?\d\d[T ][\d:.]+(?:Z| UTC)",
+    # Elections and the nodes' own entries move the positions in the log, and a reader's earlier writes the revisions.
+    "position": r'\b(term|entry|revisions?) \d+(?: to \d+)?|(revision":)\d+|^\d+(?=\s+<time>)',
+    "id": r"\b(?:[0-9a-f]{12,}|(?<=CA )[0-9a-f]{8})\b",  # also a digest
+    "duration": r"\b(?:\d[\d.]*(?:[mµ]?s|[hm]))+\b",
+    "rate": r"\b\d[\d.]*/s\b",
+    "size": r"\b\d[\d.]* (?:[KMGT]i)?B\b",
+    "leader": r"\w+ leads\b",
+}
+VARYING_COLUMNS = "LEADER", "TERM", "COMMIT", "APPLIED", "REVISION", "LAG"
+# Any voter may lead.  So the leader's row of a table is compared like the others, and counts as one more line.
+UNLESS_LEADER = {"ROLE": "voter", "STATE": "follower"}
+
+
+def mask(line):
+    for name, pattern in VARYING.items():
+        line = re.sub(pattern, lambda found: f"<{found[found.lastindex] if found.lastindex else name}>", line)
+    return " ".join(line.split())
+
+
+def comparable_lines(text):
+    """Yields each line with its form for comparing."""
+    columns = []
+    for line in text.splitlines():
+        cells = re.split(" {2,}", line.strip())
+        if re.fullmatch("[A-Z][A-Z ]+", line):
+            columns = cells
+        elif len(cells) == len(columns):
+            for i, column in enumerate(columns):
+                if column in VARYING_COLUMNS and cells[i] != "-":
+                    cells[i] = f"<{column}>"
+                elif column in UNLESS_LEADER and cells[i] == "leader":
+                    cells[i] = UNLESS_LEADER[column]
+                    yield line, "<a row of the leader>"
+        yield line, mask(" ".join(cells).replace("...", "…"))
 
 
 def missing_lines(shown, output):
-    """The lines that a page shows, but the output lacks.  Numbers, the amount of white space and the order of the lines
-    may differ, and `...` stands for any text."""
-
-    def normalize(text):
-        return [" ".join(VARYING.sub("0", line).split()) for line in text.replace("...", "…").splitlines()]
-
-    printed, missing = normalize(output), []
-    for original, line in zip(shown.splitlines(), normalize(shown)):
+    """The lines that a page shows, but the output lacks.  What is VARYING, the amount of white space and the order of
+    the lines may differ, and `...` stands for any text."""
+    printed, missing = [line for _, line in comparable_lines(output)], []
+    for original, line in comparable_lines(shown):
         if line not in ("", "…"):
             pattern = ".*".join(re.escape(part.strip()) for part in line.split("…"))
             found = next((each for each in printed if re.fullmatch(pattern, each)), None)
@@ -46,6 +77,10 @@ class Reader:
     """Adds follow() to a class that has paste(script) and start_node(command)."""
 
     exports = ""  # the `export` lines so far, which a reader's shell would remember
+
+    def localize(self, text):
+        """Replaces the addresses of a page by those of the test."""
+        return text
 
     def follow(self, path, *headings, replace=None):
         """Runs all blocks of commands under the headings, and returns their output.  `replace` maps text in the page,
@@ -75,7 +110,7 @@ class Reader:
         while True:
             try:
                 output = self.paste(self.exports + "! " * bool(FAILURE.search(shown)) + script)
-                missing = missing_lines(shown, output)
+                missing = missing_lines(self.localize(shown), output)
                 assert not missing, f"the page shows {missing}, but the output of\n{script}is\n{output}"
                 self.exports += "".join(re.findall(r"(?m)^export .*\n", script))
                 return output
@@ -85,7 +120,7 @@ class Reader:
                 time.sleep(0.25)
 
 
-class ManualCluster(Reader, ReadmeCluster):
+class ManualCluster(ReadmeCluster, Reader):
     """Has no nodes until a page starts them."""
 
     def start(self):
