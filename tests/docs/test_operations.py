@@ -16,7 +16,7 @@ from support.manual import ManualCluster, PracticeCluster, missing_lines
 
 BACKUP, RESTORE = "docs/operations/backup.md", "docs/operations/restore.md"
 CONFIGURE, UNDO = "docs/operations/configure.md", "docs/operations/undo.md"
-ADD, REPLACE, MOVE = "docs/operations/add-node.md", "docs/operations/replace-node.md", "docs/operations/move-node.md"
+MEMBERS = "docs/operations/members.md"
 RECOVER, TROUBLESHOOTING = "docs/operations/lost-majority.md", "docs/operations/troubleshooting.md"
 DNS = "docs/operations/dns-discovery.md"
 IN_TEST_DIRECTORY = {"/backup": "./backup"}
@@ -160,26 +160,24 @@ class Changes(unittest.TestCase):
         self.follow(RESTORE, "Start the new cluster")
         return self.cluster.wait_ready().get("key").body
 
-    def test_add_remove_move_and_replace_nodes(self):
-        self.follow(ADD, "Start the new node")
-        self.wait_members("node1", "node2", "node3", "node4")
-        self.follow(ADD, "Check the result")
-        self.follow("docs/operations/remove-node.md", "Remove the member", "Check the result")
+    def test_add_remove_replace_and_move_nodes(self):
+        self.follow(MEMBERS, "Add a node", "Remove a node")
         self.wait_exit(self.node("node4"))
+
+        self.follow(MEMBERS, "Replace a node with another machine")
+        self.wait_members("node1", "node3", "node5")
+        self.wait_exit(self.node("node2"))
 
         self.node("node3").stop()
         self.follow(TROUBLESHOOTING, "Ask the doctor")
-        self.follow(MOVE, "Restart the node with its new addresses")
-        self.wait_members("node1", "node2", "node3")
-        self.follow(MOVE, "Check the result")
+        old_id = re.search(r"(?m)^node3 +(\w+)", self.cluster.paste("holdfast member list"))[1]
+        self.follow(MEMBERS, "Bring back a node that has lost its data")
+        wait_for("the old node3 has left", lambda: old_id not in self.cluster.paste("holdfast member list"), every=0.2)
+        self.wait_members("node1", "node5", "node3")
 
         self.node("node3").stop()
-        self.follow(REPLACE, "Bring back a node that has lost its data")
-        self.wait_members("node1", "node2", "node3")
-        self.follow(REPLACE, "Replace a node with another machine")
-        self.wait_members("node1", "node3", "node5")
-        self.follow(REPLACE, "Check the result")
-        self.wait_exit(self.node("node2"))
+        self.follow(MEMBERS, "Move a node to another address")
+        self.wait_members("node1", "node5", "node3")
 
     def test_recover_then_back_up_and_restore(self):
         self.cluster.wait_applied()

@@ -23,6 +23,7 @@ PRODUCTION, TOKENS, ROTATE = (
     "docs/operations/tokens.md",
     "docs/operations/rotate-keys.md",
 )
+MEMBERS = "docs/operations/members.md"
 VALUE = "value-that-nobody-may-see"
 
 
@@ -73,12 +74,15 @@ class SecureCluster(Reader, unittest.TestCase):
         self.assertEqual(ran.returncode, expect, f"{script}\n{ran.stdout}")
         return ran.stdout
 
-    def start_machine(self, n, **changes):
+    def start_machine(self, n):
         """Writes the guide's configuration, and runs the node without systemd, which tests/packages adds."""
         here = {"sudo install": ": install", "sudo systemctl": ": systemctl", "/var/lib/holdfast": "data"}
         here |= {"sudo tee": "tee", "holdfast.conf": f"node{n}.conf", "/etc/holdfast/": ""}
         own = {"name=node1 address=10.0.0.1": f"name=node{n} address=10.0.0.{n}"}
-        self.follow(PRODUCTION, "Configure and start each node", replace=own | here | changes)
+        if n <= 3:
+            self.follow(PRODUCTION, "Configure and start each node", replace=own | here)
+        else:
+            self.follow(MEMBERS, "Start the node of a new machine", replace=here | {"replace          = node3": ""})
         self.follow(TOKENS, "Accept client certificates", replace=here)  # now, which saves a restart of the node
         with open(f"{self.dir}/node{n}.log", "w", encoding="utf-8") as log:
             node = subprocess.Popen(
@@ -155,8 +159,8 @@ class SecureCluster(Reader, unittest.TestCase):
         *findings, _ = self.paste(export + "holdfast doctor").splitlines()
         self.assertIn("3 of 3 voters are up", "".join(findings))
         self.assertEqual([line for line in findings if not line.startswith("ok ") and "disk is slow" not in line], [])
-        self.follow(PRODUCTION, "Add, replace or remove a machine")
-        self.start_machine(4, peers="join")
+        self.follow(MEMBERS, "Create the certificate of a new machine")
+        self.start_machine(4)
         wait_for(
             "the fourth node serves",
             lambda: (

@@ -155,6 +155,11 @@ class Machine(Reader):
         own = {"name=node1 address=10.0.0.1": f"name={name} address={self.address}"}
         self.follow(PRODUCTION, "Configure and start each node", replace=own | (replace or {}))
 
+    def replace_node3(self, secrets_from):
+        """Makes this machine, which is the fourth, a node of the guide's running cluster."""
+        secrets_from("cluster.key root.token ca.crt node4.crt node4.key", self)
+        self.follow("docs/operations/members.md", "Start the node of a new machine")
+
     # ---- the cluster, as this machine's client sees it
 
     def statuses(self):

@@ -11,6 +11,7 @@ from support.cluster import HANG_S, wait_for
 from support.guides import blocks
 
 PRODUCTION = "docs/operations/production-cluster.md"
+MEMBERS = "docs/operations/members.md"
 RESTORE = "docs/operations/restore.md"
 PLAYBOOK_S = 10 * HANG_S
 SET_UP, USE = blocks(PRODUCTION, "Set up with the playbook")
@@ -170,7 +171,7 @@ class Playbook(MachineTest):
             node.paste("sudo systemctl stop holdfast; sudo rm -r /var/lib/holdfast")
             self.backup.copy("monday.backup", node)
         self.operator.paste("touch ~/cluster-secrets/new-cluster")  # as if the first run had been finished by hand
-        self.expect_refusal("replace-node.md")
+        self.expect_refusal("members.md")
         for node in self.nodes:
             node.follow(RESTORE, "Restore the nodes of a service", replace={"10.0.0.4": "10.0.0.3"})
         self.operator.wait_whole()
@@ -248,23 +249,23 @@ class Playbook(MachineTest):
         third.run("sudo systemctl start holdfast")
         wait_for("the cluster refuses it", lambda: third.show("ExecMainStatus") == "77")
         self.expect_refusal("node3 has lost its data")
-        third.follow("docs/operations/replace-node.md", "Bring back the node of a service")
+        third.follow(MEMBERS, "Bring back the node of a service")
         self.operator.wait_whole()
         self.play()
 
         new = self.boot(4)
         self.machines[2] = new
         self.operator.paste("sed -i 's/node3: .*/node4: { ansible_host: 10.0.0.4 }/' ~/cluster.yml")
-        self.expect_refusal("Add, replace or remove a machine")
+        self.expect_refusal("In a production cluster")
         third.destroy()
         self.replace_the_authority()
         self.operator.follow(
-            PRODUCTION,
-            "Add, replace or remove a machine",
+            MEMBERS,
+            "Create the certificate of a new machine",
             replace={"holdfast cert": "cd ~/cluster-secrets; holdfast cert"},
         )
         new.install()
-        new.configure(self.copy_secrets, {"peers            =": "join = 10.0.0.1:9001\nreplace = node3\n#"})
+        new.replace_node3(self.copy_secrets)
         wait_for("node3 is replaced", lambda: "node3" not in self.operator.paste("holdfast member list"))
         self.play()
         self.assertIn("10.0.0.4", self.operator.paste("echo $HOLDFAST_ENDPOINTS"))

@@ -143,8 +143,8 @@ class Cluster(MachineTest):
         self.nodes.pop().destroy()
         first, new = self.nodes[0], self.boot(4)
         new.install()
-        self.operator.follow(PRODUCTION, "Add, replace or remove a machine")
-        new.configure(self.operator.copy, {"peers            =": "join = 10.0.0.1:9001\nreplace = node3\n#"})
+        self.operator.follow("docs/operations/members.md", "Create the certificate of a new machine")
+        new.replace_node3(self.operator.copy)
         wait_for("node3 is replaced", lambda: "node3" not in self.operator.paste("holdfast member list"))
         self.wait_backed_up()
 

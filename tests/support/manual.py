@@ -2,7 +2,7 @@
 the nodes that a block starts, and compares what the commands print with the output that the page shows below them.
 
     with PracticeCluster() as cluster:
-        cluster.follow("docs/operations/add-node.md", "Start the new node", "Check the result")
+        cluster.follow("docs/operations/members.md", "Add a node", "Remove a node")
 
 tests/lint/doc_commands.py fails if a page has commands under a heading that no test names."""
 

@@ -18,7 +18,7 @@
     msg: >-
       Nothing was changed.  The cluster has the members {{ members | join(', ') }},
       but the inventory has the voters {{ wanted | join(', ') }}.  Correct the inventory, or change the members first.
-      See "Add, replace or remove a machine" in {{ holdfast_guides }}/production-cluster.md.
+      See "In a production cluster" in {{ holdfast_guides }}/members.md.
   vars:
     names: "{{ holdfast_members | map(attribute='name') | map('string') }}"
     members: "{{ names | zip(holdfast_members | map(attribute='raft_addr')) | map('join', ' at ') | sort }}"
@@ -31,7 +31,8 @@
   ansible.builtin.fail:
     msg: >-
       Nothing was changed.  {{ inventory_hostname }} has lost its data, or the cluster refuses that data.
-      See {{ holdfast_guides }}/replace-node.md.  If most nodes have lost theirs, see {{ holdfast_guides }}/lost-majority.md.
+      See "Bring back the node of a service" in {{ holdfast_guides }}/members.md.
+      If half of the nodes or more have lost theirs, see {{ holdfast_guides }}/lost-majority.md.
       If the cluster has never served, see "Start over" in {{ holdfast_guides }}/production-cluster.md.
   when:
     - holdfast_is_node and not holdfast_is_new
