@@ -16,8 +16,10 @@ setUpModule = ram_disk.use_in_module
 
 class Autoscaling(unittest.TestCase):
     def test_a_terminated_node_is_removed_and_is_refused_when_it_returns(self):
-        founders, newcomer, list_members = PAGE.commands("Try it")
+        founders, newcomer, list_members = PAGE.commands("Remove dead members automatically")
         (doctor,) = PAGE.commands("Choose the duration")
+        PAGE.commands("Find the nodes through DNS")  # test_operations.py runs this section
+        PAGE.outputs("Find the nodes through DNS")
         self.assertFalse(PAGE.unused(), "each block of the page is run")
         cluster = self.enterContext(ReadmeCluster(founders))
         old = cluster.nodes[2]

@@ -18,7 +18,6 @@ BACKUP, RESTORE = "docs/operations/backup.md", "docs/operations/restore.md"
 CONFIGURE, UNDO = "docs/operations/configure.md", "docs/operations/undo.md"
 MEMBERS = "docs/operations/members.md"
 RECOVER, TROUBLESHOOTING = "docs/operations/lost-majority.md", "docs/operations/troubleshooting.md"
-DNS = "docs/operations/dns-discovery.md"
 IN_TEST_DIRECTORY = {"/backup": "./backup"}
 
 setUpModule = ram_disk.use_in_module
@@ -252,7 +251,7 @@ class Discovery(unittest.TestCase):
             dns.addresses["holdfast.example.net"] = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
             cluster.environment["HOLDFAST_DNS_SERVER"] = dns.flag.split("=")[1]
             cluster.follow("docs/operations/production-cluster.md", "Create the secrets")
-            cluster.follow(DNS, "Start the nodes", "Check the result")
+            cluster.follow("docs/operations/autoscaling.md", "Find the nodes through DNS")
 
 
 if __name__ == "__main__":
