@@ -32,7 +32,6 @@ from support.cluster import main, wait_for
 from support.guides import Page, assert_shows, blocks
 
 GUIDE, RESTORE = "docs/operations/kubernetes.md", "docs/operations/kubernetes-restore.md"
-SECRETS = "docs/operations/kubernetes-secrets.md"
 
 
 def follower_has_failed():
@@ -92,7 +91,7 @@ class LostVolumes(ChartTest):
 
         self.assertTrue(accepts_the_old_token("holdfast-0"))
         with self.step("rotate the backup's token", is_graceful=True):
-            paste(blocks(SECRETS, "Replace the root token")[0])
+            paste(blocks(GUIDE, "Replace the root token")[0])
             wait_for("all nodes refuse the old token", lambda: not any(map(accepts_the_old_token, nodes(3))), every=1)
             self.wait_for_backup()
         with self.step("a rollback leaves the new token alone", is_graceful=True):

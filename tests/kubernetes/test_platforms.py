@@ -13,8 +13,7 @@ from machine import report, run
 from support.cluster import main, wait_for
 from support.guides import blocks
 
-GUIDE, SECRETS = "docs/operations/kubernetes.md", "docs/operations/kubernetes-secrets.md"
-PLATFORMS = "docs/operations/kubernetes-platforms.md"
+GUIDE = "docs/operations/kubernetes.md"
 HOOK = "helm.sh/hook"
 
 
@@ -48,7 +47,7 @@ class Platforms(ChartTest):
             " --timeout=2m"
         )
         paste(install)
-        paste(blocks(SECRETS, "Supply your own secrets")[0])
+        paste(blocks(GUIDE, "Supply your own secrets")[0])
         old_token = get("secret", "holdfast-root-token")["data"]
         status, output = upgrade("--wait --set tls.existingSecret=my-tls,auth.existingSecret=my-root-token")
         self.assertEqual(status, 0, output)
@@ -85,9 +84,9 @@ class Platforms(ChartTest):
         report("install and upgrade with Helm 3")
 
     def test_kubectl_apply_installs_upgrades_and_shrinks(self):
-        (install,) = blocks(PLATFORMS, "kubectl apply")
+        (install,) = blocks(GUIDE, "kubectl apply")
         again = install.splitlines()[-1] + "\nkubectl rollout status statefulset/holdfast"
-        paste(blocks(SECRETS, "Supply your own secrets")[0] + install)
+        paste(blocks(GUIDE, "Supply your own secrets")[0] + install)
         wait_healthy(nodes(3))
         self.assertIn("created", get("configmap", "holdfast")["data"])
         old_pods = pod_ids()
@@ -111,7 +110,7 @@ class Platforms(ChartTest):
 
     def test_the_phases_of_argo_cd_work_with_secrets_of_the_same_application(self):
         """Argo CD runs the hooks of an install and of an upgrade at each sync."""
-        paste(blocks(SECRETS, "Supply your own secrets")[0])
+        paste(blocks(GUIDE, "Supply your own secrets")[0])
         secrets = [{**item, "metadata": {"name": item["metadata"]["name"]}} for item in get("secret")["items"]]
         paste("kubectl delete secret --all")
         objects = [

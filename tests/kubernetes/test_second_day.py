@@ -32,7 +32,7 @@ from support.cluster import main, wait_for
 from support.guides import blocks
 
 GUIDE, RESTORE = "docs/operations/kubernetes.md", "docs/operations/kubernetes-restore.md"
-SECRETS, OFFSITE = "docs/operations/kubernetes-secrets.md", "docs/operations/backup.md"
+OFFSITE = "docs/operations/backup.md"
 
 
 def certificates():
@@ -90,15 +90,15 @@ class SecondDay(ChartTest):
             return certificates().pop()
 
         old_secrets, old_pods = secrets(), pod_ids()
-        (replace_certificate,) = blocks(SECRETS, "Replace the certificate")
+        (replace_certificate,) = blocks(GUIDE, "Replace the certificate")
         with self.step("replace the cluster key", is_graceful=True):
-            paste(blocks(SECRETS, "Replace the cluster key")[0])
+            paste(blocks(GUIDE, "Replace the cluster key")[0])
         with self.step("add a name to the certificate", is_graceful=True):
             add_name = replace_certificate.split("\n", 1)[1].replace(
                 "reuse-values", "reuse-values --set tls.extraNames={kv.example.com}"
             )
             self.assertIn("kv.example.com", run("openssl", "x509", "-noout", "-text", input=presented_after(add_name)))
-        paste(blocks(SECRETS, "Replace the authority")[0])
+        paste(blocks(GUIDE, "Replace the authority")[0])
         self.clients.stop()
         self.clients = Clients()
         with self.step("replace the authority and the certificate", is_graceful=True):

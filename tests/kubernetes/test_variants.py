@@ -12,14 +12,13 @@ from support.cluster import main
 from support.guides import blocks
 
 GUIDE, RESTORE = "docs/operations/kubernetes.md", "docs/operations/kubernetes-restore.md"
-SECRETS = "docs/operations/kubernetes-secrets.md"
 
 
 class Variants(ChartTest):
     def test_two_nodes_and_a_witness_with_supplied_secrets(self):
         install, restart_witness = blocks(GUIDE, "Two nodes and a witness")
         names, began = nodes(2) + ["holdfast-witness-0"], time.monotonic()
-        paste(blocks(SECRETS, "Supply your own secrets")[0])
+        paste(blocks(GUIDE, "Supply your own secrets")[0])
         paste(install.replace("--wait", "--wait --set backup.mode=continuous"))
         wait_healthy(names)
         report(f"install of two nodes and a witness, with supplied secrets: {time.monotonic() - began:.0f} s")

@@ -30,7 +30,7 @@ data:
 {{- $makesCertificate := and .Values.tls.enabled (not .Values.tls.existingSecret) }}
 {{- /* With a connection, the result for a list is not empty even if the list has no items. */}}
 {{- if and (or $makesKey $makesToken $makesCertificate) (not (lookup "v1" "ConfigMap" $namespace "")) }}
-  {{- fail "without a connection to the cluster, as in `helm template` or Argo CD, the chart cannot keep generated secrets: set clusterKey.existingSecret, tls.existingSecret and auth.existingSecret (see docs/operations/kubernetes-secrets.md), or preview with --dry-run=server" }}
+  {{- fail "without a connection to the cluster, as in `helm template` or Argo CD, the chart cannot keep generated secrets: set clusterKey.existingSecret, tls.existingSecret and auth.existingSecret (see \"Supply your own secrets\" in docs/operations/kubernetes.md), or preview with --dry-run=server" }}
 {{- end }}
 
 {{- if and $makesKey (not (lookup "v1" "Secret" $namespace (include "holdfast.clusterKeySecret" .))) }}
