@@ -88,7 +88,7 @@
     - name: Ask each node for its status and its members
       ansible.builtin.shell: |
         export HOLDFAST_ENDPOINTS=https://{{ holdfast_host | quote }}:8001
-        holdfast status --only-endpoints --output=json && holdfast member list --only-endpoints --output=json
+        holdfast status --only-endpoints --output=json && holdfast member list --output=json
       environment: "{{ holdfast_client }}"
       register: holdfast_answer
       changed_when: false
