@@ -1,4 +1,4 @@
-"""Turns references in plain text into links, such as "holdfast(1)", "UPGRADES in holdfast-server(8)" or a flag in a
+"""Turns references in plain text into links, such as "holdfast(1)", "SIGNALS in holdfast-server(8)" or a flag in a
 manual page."""
 
 import html

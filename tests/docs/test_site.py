@@ -96,7 +96,7 @@ class Site(unittest.TestCase):
         self.assertIn('<h4 id="--join"><code>--join=', server)
         for link in (
             "#expiring-keys",
-            "holdfast-server.8.html#upgrades",
+            "holdfast-server.8.html#damaged-data",
             "holdfast-server.8.html#--quota",
             "holdfast.1.html#the-revision-after-a-restore",
         ):

@@ -65,7 +65,7 @@ enum err lmdb_version_check_file(const char *file, struct error_text *why)
                         "%.200s is from another version of LMDB than %s; keep it.  Replace one "
                         "node at a time (--join --replace, with a new --data-dir), or run "
                         "`holdfast backup` on the build that wrote it and `holdfast restore` with "
-                        "this one; see UPGRADES in holdfast-server(8)",
+                        "this one; see docs/operations/upgrade.md",
                         file, storage_version());
 }
 
