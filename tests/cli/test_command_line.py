@@ -189,13 +189,11 @@ class Commands(unittest.TestCase):
         out = help_text("server", "--help-all")
         flags = [flag for flag in re.findall(r"(?m)^  --([a-z-]+)", out) if flag != "help"]
         self.assertGreater(len(flags), 15)
-        pages = manual("holdfast-server.8"), manual("holdfast.conf.5")
+        page = manual("holdfast-server.8")
         for flag in flags:
             with self.subTest(flag=flag):
-                self.assertIn(f".It Fl -{flag}", pages[0])
-                if flag not in ("config", "check"):
-                    self.assertRegex(pages[1], rf"(?m)^\.It Cm .*\b{flag}\b")
-        for flag in re.findall(r"(?m)^\.It Fl -([a-z-]+)", pages[0]):
+                self.assertIn(f".It Fl -{flag}", page)
+        for flag in re.findall(r"(?m)^\.It Fl -([a-z-]+)", page):
             self.assertIn(flag, flags, "the manual names a flag that does not exist")
 
 

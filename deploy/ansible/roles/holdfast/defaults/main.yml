@@ -3,7 +3,7 @@
 # The IP address or name at which clients and the other nodes reach a node.
 holdfast_address: "{{ ansible_host | default(inventory_hostname) }}"
 
-# More options of holdfast.conf(5), such as { quota: 8GiB }.
+# More options of holdfast-server(8), such as { quota: 8GiB }.
 holdfast_options: {}
 
 # Whether the package may be older than the installed one.
