@@ -1,6 +1,6 @@
 /* crash.c - intercepts the system calls that change files, counts them as steps, and kills the
  * process at the chosen step.  To simulate power loss it keeps the old contents of unflushed
- * pages. */
+ * pages, and the renames whose directory is not flushed yet. */
 #include "crash.h"
 
 #include "tests/support/large_blocks.h"
@@ -8,6 +8,8 @@
 #include <check.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -37,7 +39,7 @@ struct undo {
     struct undo *older;
     dev_t device;
     ino_t inode;
-    int fd;
+    int fd; /* our own, one for each file: the writer may close the file without a flush */
     off_t offset;
     size_t size; /* at most UNDO_PAGE */
     unsigned char before[UNDO_PAGE];
@@ -51,19 +53,16 @@ static ssize_t raw_pwrite(int fd, const void *data, size_t size, off_t offset)
     return syscall(SYS_pwrite64, fd, data, size, offset);
 }
 
-/* A file that is open for writing alone is read through a second descriptor. */
-static void read_before(int fd, struct undo *undo)
+static int own_descriptor(int fd, const struct stat *file)
 {
-    ssize_t n = pread(fd, undo->before, undo->size, undo->offset);
-    if (n < 0 && errno == EBADF) {
-        char path[64];
-        snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
-        int again = open(path, O_RDONLY | O_CLOEXEC);
-        crash_require(again >= 0, "open for reading");
-        n = pread(again, undo->before, undo->size, undo->offset);
-        close(again);
-    }
-    crash_require(n >= 0, "pread");
+    char path[64];
+    for (const struct undo *undo = unflushed; undo != NULL; undo = undo->older)
+        if (undo->device == file->st_dev && undo->inode == file->st_ino)
+            return undo->fd;
+    snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+    int own = open(path, O_RDWR | O_CLOEXEC);
+    crash_require(own >= 0, "open a written file again");
+    return own;
 }
 
 /* Remembers what a write will cover, page by page. */
@@ -80,10 +79,10 @@ static void remember(int fd, off_t offset, size_t size)
         undo->size = part < size ? part : size;
         undo->device = file.st_dev;
         undo->inode = file.st_ino;
-        undo->fd = fd;
+        undo->fd = own_descriptor(fd, &file);
         undo->offset = offset;
         if (offset < file.st_size) /* past the end it was, and will be, zeroes */
-            read_before(fd, undo);
+            crash_require(pread(undo->fd, undo->before, undo->size, offset) >= 0, "pread");
         undo->older = unflushed;
         unflushed = undo;
         offset += (off_t)undo->size;
@@ -91,30 +90,108 @@ static void remember(int fd, off_t offset, size_t size)
     }
 }
 
-static void forget(int fd)
+static void forget_pages(const struct stat *file)
 {
-    struct stat file;
-    if (crash_shared == NULL || !crash_shared->power_loss || fstat(fd, &file) != 0)
-        return;
+    int own = -1;
     for (struct undo **at = &unflushed; *at != NULL;) {
         struct undo *undo = *at;
-        if (undo->device == file.st_dev && undo->inode == file.st_ino) {
+        if (undo->device == file->st_dev && undo->inode == file->st_ino) {
+            own = undo->fd;
             *at = undo->older;
             free(undo);
         } else {
             at = &undo->older;
         }
     }
+    if (own >= 0)
+        close(own);
+}
+
+/* ---- what is renamed and not yet flushed */
+
+struct move {
+    struct move *older;
+    struct stat directory; /* of `to`; its flush makes the rename durable */
+    int replaced;          /* the file that had the name `to`; -1: none */
+    char from[PATH_MAX], to[PATH_MAX];
+};
+
+static struct move *unflushed_moves; /* newest first */
+
+static int raw_rename(const char *from, const char *to)
+{
+    return (int)syscall(SYS_renameat, AT_FDCWD, from, AT_FDCWD, to);
+}
+
+static void free_move(struct move *move)
+{
+    if (move->replaced >= 0)
+        close(move->replaced);
+    free(move);
+}
+
+static int rename_and_remember(const char *from, const char *to)
+{
+    char parent[PATH_MAX];
+    struct move *move = calloc(1, sizeof *move);
+    crash_require(move != NULL, "memory");
+    move->replaced = open(to, O_RDWR | O_CLOEXEC); /* fails for a directory */
+    if (raw_rename(from, to) != 0) {
+        int code = errno;
+        free_move(move);
+        errno = code;
+        return -1;
+    }
+    snprintf(move->from, sizeof move->from, "%s", from);
+    snprintf(move->to, sizeof move->to, "%s", to);
+    snprintf(parent, sizeof parent, "%s", to);
+    crash_require(stat(dirname(parent), &move->directory) == 0, "stat");
+    move->older = unflushed_moves;
+    unflushed_moves = move;
+    return 0;
+}
+
+static void forget_moves(const struct stat *directory)
+{
+    for (struct move **at = &unflushed_moves; *at != NULL;) {
+        struct move *move = *at;
+        if (move->directory.st_dev == directory->st_dev &&
+            move->directory.st_ino == directory->st_ino) {
+            *at = move->older;
+            free_move(move);
+        } else {
+            at = &move->older;
+        }
+    }
+}
+
+/* Returns false if a later change of the directories is in the way.  A file without a name cannot
+ * be linked again, so the replaced file comes back as a copy. */
+static bool undo_move(const struct move *move)
+{
+    unsigned char page[UNDO_PAGE];
+    if (access(move->from, F_OK) == 0 || raw_rename(move->to, move->from) != 0)
+        return false;
+    if (move->replaced < 0)
+        return true;
+    int copy = open(move->to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    crash_require(copy >= 0, "create the replaced file");
+    ssize_t n;
+    for (off_t at = 0; (n = pread(move->replaced, page, sizeof page, at)) > 0; at += n)
+        crash_require(raw_pwrite(copy, page, (size_t)n, at) == n, "copy the replaced file");
+    close(copy);
+    return true;
 }
 
 /* ---- steps */
 
-/* A file that was closed, and its number given to another, is left as it is. */
-static void undo_one(const struct undo *undo)
+static void forget(int fd)
 {
     struct stat file;
-    if (fstat(undo->fd, &file) == 0 && file.st_dev == undo->device && file.st_ino == undo->inode)
-        (void)!raw_pwrite(undo->fd, undo->before, undo->size, undo->offset);
+    if (crash_shared == NULL || !crash_shared->power_loss || fstat(fd, &file) != 0)
+        return;
+    forget_pages(&file);
+    forget_moves(&file);
 }
 
 _Noreturn static void die(const char *name)
@@ -124,7 +201,11 @@ _Noreturn static void die(const char *name)
     /* Newest first, so that what is undone is what was there before the oldest of them. */
     for (struct undo *undo = unflushed; undo != NULL; undo = undo->older)
         if (crash_random(&random) % 2 == 0)
-            undo_one(undo);
+            (void)!raw_pwrite(undo->fd, undo->before, undo->size, undo->offset);
+    /* A file system's journal keeps renames in order, so only the newest ones can be lost. */
+    const struct move *move = unflushed_moves;
+    while (move != NULL && crash_random(&random) % 3 > 0 && undo_move(move))
+        move = move->older;
     kill(getpid(), SIGKILL);
     for (;;)
         pause();
@@ -251,8 +332,10 @@ int fsync(int fd)
 
 int rename(const char *from, const char *to)
 {
-    crash_point("before a rename");
-    return (int)syscall(SYS_renameat, AT_FDCWD, from, AT_FDCWD, to);
+    pthread_mutex_lock(&mutex);
+    step("before a rename");
+    bool may_be_lost = crash_shared != NULL && crash_shared->power_loss;
+    return (int)result(may_be_lost ? rename_and_remember(from, to) : raw_rename(from, to));
 }
 
 int mkdir(const char *path, mode_t mode)

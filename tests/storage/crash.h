@@ -3,7 +3,8 @@
  * A step is a crash_point in the storage sources, or a system call that changes a disk.  This
  * program defines pwrite, write, writev, fdatasync, fsync, rename, mkdir, rmdir, unlink, ftruncate
  * and fallocate itself, and LMDB, a shared library, calls those.  At the chosen step the process
- * kills itself.  With `power_loss`, each unflushed page is first reverted or kept, at random. */
+ * kills itself.  With `power_loss`, each unflushed page is first reverted or kept, at random,
+ * and some of the renames whose directory was not flushed are undone. */
 #ifndef HOLDFAST_TESTS_STORAGE_CRASH_H
 #define HOLDFAST_TESTS_STORAGE_CRASH_H
 
