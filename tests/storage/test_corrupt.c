@@ -4,6 +4,7 @@
 #include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
 
+#include <storage/datadir/directory_recover.h>
 #include <storage/lmdb/log/log_row.h>
 #include <storage/lmdb_stores.h>
 #include <wire/log_record.h>
@@ -219,6 +220,37 @@ LOOP_TEST(a_damaged_key_never_changes_a_count, 0, 3)
         int n = count_below(keys[i]);
         ck_assert_msg(n == i - 1 || n == -1, "%d keys below %s", n, keys[i]);
     }
+    harness_fini(&h);
+}
+
+/* The damaged key sorts elsewhere, so LMDB's search can miss it, or miss an intact key. */
+LOOP_TEST(a_damaged_key_never_hides_a_row_from_a_get_or_a_seek, 0, 6 * 8)
+{
+    static const char *const keys[] = { "key-0", "key-1", "key-2", "key-3", "key-4", "key-5" };
+    struct state_change changes[6];
+    struct slice found, value;
+    for (int i = 0; i < 6; i++)
+        changes[i] = set_text(TABLE_KEYS, keys[i], "value");
+    harness_init(&h, KIND_LMDB);
+    flush(&h, changes, 6);
+    harness_close(&h);
+    flip_in_file("state/data.mdb", slice_text(keys[_i / 8]), 8 * 4 + (size_t)_i % 8);
+    harness_open(&h);
+    const struct state_store_ops *ops = h.state->ops;
+    ck_assert_int_eq(ops->read_begin(h.state), OK);
+    struct state_cursor *cursor = ops->cursor_open(h.state, TABLE_KEYS);
+    for (int i = 0; i < 6; i++) {
+        struct slice key = slice_text(keys[i]);
+        enum err err = ops->get(h.state, TABLE_KEYS, key, &value);
+        ck_assert_msg(err == OK || err == ERR_CORRUPT, "a get misses %s", keys[i]);
+        for (int backward = 0; backward < 2; backward++) {
+            err = ops->seek(cursor, key, backward, &found, &value);
+            ck_assert_msg(err == ERR_CORRUPT || (err == OK && slice_equal(found, key)),
+                          "a seek %s misses %s", backward ? "backward" : "forward", keys[i]);
+        }
+    }
+    ops->cursor_close(cursor);
+    ops->read_end(h.state);
     harness_fini(&h);
 }
 
@@ -490,6 +522,36 @@ LOOP_TEST(a_meta_row_that_its_page_has_lost_is_corruption, 0, 2)
     ck_assert_int_eq(try_opening(), ERR_CORRUPT);
     ck_assert_msg(strstr(h.message.text, "is damaged or missing") != NULL, "%s", h.message.text);
     harness_fini(&h);
+}
+
+/* The entries have their own checksums, and may be the only copy of acknowledged writes. */
+TEST(a_recovery_keeps_the_entries_of_a_log_with_a_damaged_meta_row)
+{
+    const struct recovery_request request = { .name = "node1", .raft_addr = "127.0.0.1:1" };
+    const struct state_change changes[] = { set_text(TABLE_META, "applied_index", "5"),
+                                            set_text(TABLE_META, "applied_term", "2") };
+    size_t row = 0;
+    do {
+        struct recovery found;
+        struct log_job *entries = job_entries(1, 1, 9, 2, 100);
+        job_vote(entries, 2, 0xa1);
+        harness_init(&h, KIND_LMDB);
+        submit(&h, entries);
+        flush(&h, changes, 2);
+        submit(&h, job_base(2, 3, 2));
+        wait_log(&h, 2);
+        harness_close(&h);
+        edit("log", "meta", locate_rows);
+        add_to_byte("log", rows[row].at + (off_t)rows[row].size - 1, 1);
+        enum err err = data_directory_recover(h.dir, &request, &found, &h.message);
+        ck_assert_msg(err == OK, "row %zu: %s", row, h.message.text);
+        ck_assert_str_ne(found.log_fault.text, "");
+        ck_assert_msg(found.last == 9, "row %zu: the entries end at %d", row, (int)found.last);
+        ck_assert_int_eq(data_directory_identity(h.dir, &h.identity, &h.message), OK);
+        harness_open(&h);
+        expect_bounds(&h, 5, 2, 9 + 2); /* the recovery adds two entries */
+        harness_fini(&h);
+    } while (++row < n_rows);
 }
 
 static void copy_cluster_to_vote(MDB_txn *txn, MDB_dbi dbi)
