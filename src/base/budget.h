@@ -14,7 +14,7 @@
  *
  * This rule applies separately to two pools of clients.  Authenticated clients may use the whole
  * limit.  Anonymous clients share what is left, but get at least an eighth of the limit.  See
- * docs/internals/FAIRNESS.md.
+ * "Sharing among clients" in docs/internals/PROCESS.md.
  *
  * A budget only counts and advises.  The caller does the actual refusing and evicting.  All
  * functions are thread-safe and deterministic.  A budget owns no memory while no client holds
@@ -32,7 +32,7 @@
 #define CLIENT_AUTHENTICATED_BIT (UINT64_C(1) << 63)
 /* Returns the limit to pass to budget_init so that the total use normally stays within `ceiling`.
  * To keep small clients from starving, a budget grants up to 3/2 of its limit
- * (docs/internals/FAIRNESS.md).
+ * ("Sharing among clients" in docs/internals/PROCESS.md).
  *
  * The total can still exceed `ceiling`, because a grant to an authenticated client ignores what
  * anonymous clients hold.  The excess lasts until the caller evicts anonymous clients. */
@@ -75,7 +75,7 @@ struct budget_victim {
 };
 /* Returns the client to evict next, which is the largest holder in one of the two pools.  Normally
  * the anonymous pool is chosen if it holds more than an eighth of the budget, and the authenticated
- * pool otherwise.  docs/internals/FAIRNESS.md has the exact rule. */
+ * pool otherwise.  "Sharing among clients" in docs/internals/PROCESS.md has the exact rule. */
 struct budget_victim budget_victim(struct budget *budget);
 
 #endif

@@ -44,7 +44,7 @@ enum {
     /* The most transactions of the cost class MODERATELY_EXPENSIVE that the leader proposes
      * together.  The group shares one extra allowance for reading, of PROGRAM_READ_MAX units of
      * work.  So each transaction gets 1/MODERATE_GROUP_MAX of that on top of its ordinary allowance
-     * (docs/internals/WORK.md). */
+     * ("Sharing the event loop" in docs/internals/PROCESS.md). */
     MODERATE_GROUP_MAX = 32,
     /* The maximum total size of the data that the gets and lists of one batch may return. */
     BATCH_RESULT_MAX = VALUE_SIZE_MAX + 1024 * 1024,
@@ -53,7 +53,8 @@ enum {
     /* The number of key ranges that one batch or transaction may compare, list or delete. */
     PROGRAM_RANGES_MAX = 256,
     /* How much one batch or transaction may read, in units of work.  One unit is a step to the
-     * next row, or 256 bytes read, and takes about 50 ns (docs/internals/WORK.md). */
+     * next row, or 256 bytes read, and takes about 50 ns ("Sharing the event loop" in
+     * docs/internals/PROCESS.md). */
     PROGRAM_READ_MAX = 10 * 1000 * 1000,
     /* The result of a revert has three lists: the keys that it put, deleted and skipped.  Each list
      * names at most this many keys.  Further keys are only counted. */

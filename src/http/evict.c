@@ -5,7 +5,8 @@
  *
  * At a limit, the server closes connections of the client that uses the most connections or bytes
  * (the "victim", see budget.h), and of any client that uses nearly as much.  `enum candidate_kind`
- * says which kinds of connection are closed first.  docs/internals/FAIRNESS.md has the rules. */
+ * says which kinds of connection are closed first.  "Sharing among clients" in
+ * docs/internals/PROCESS.md has more. */
 #include <http/evict.h>
 
 #include <base/budget.h>

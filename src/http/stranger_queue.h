@@ -11,7 +11,7 @@
  *
  * Giving strangers a lower libevent priority would not work.  Busy clients would starve that
  * priority, and so lock out the members, whose new connections all begin as strangers.
- * docs/internals/WORK.md has the rules. */
+ * "Strangers" in docs/internals/PROCESS.md has more. */
 #ifndef HTTP_STRANGER_QUEUE_H
 #define HTTP_STRANGER_QUEUE_H
 

@@ -663,7 +663,8 @@ struct node_task {
     bool runs_on_witness;
 };
 
-/* The tasks start, run and end in this order (docs/internals/WORK.md).
+/* The tasks start, run and end in this order ("Sharing the event loop" in
+ * docs/internals/PROCESS.md).
  *
  * Each task comes after the tasks that produce its input, so that a request gets as far as it can
  * in one iteration of the event loop.  A task that ran before its producer would not see the input

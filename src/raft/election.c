@@ -108,7 +108,7 @@ static bool leader_is_alive(const struct raft *r)
 
 /* Returns true if the "candidate's log is at least as up-to-date as receiver's log" (paper §5.4.1).
  * If this server is a witness, raft_last_position returns the latest index and term that a leader
- * has reported (rule 1 in docs/internals/WITNESS.md). */
+ * has reported (rule 1 of "The witness" in docs/internals/MEMBERSHIP.md). */
 static bool up_to_date(const struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position candidate = { msg->vote.last, msg->vote.last_term };

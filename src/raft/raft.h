@@ -130,7 +130,7 @@ struct raft_members {
         /* In a joint configuration, true if the member is absent from the new configuration. */
         bool leaving;
         /* A witness stores no log and never leads.  It only remembers the index and term of the
-         * last entry that it has acknowledged (docs/internals/WITNESS.md). */
+         * last entry that it has acknowledged ("The witness" in docs/internals/MEMBERSHIP.md). */
         bool witness;
         /* The id of the member's data directory.  A member that has lost its disk replies with a
          * different id, and those replies are ignored.  With 0, replies from any directory are

@@ -12,8 +12,8 @@
  * the leader normally commits entries without the witness.  It asks for the witness's
  * acknowledgement only while too many of the other voters are down or slow.
  *
- * docs/internals/WITNESS.md has the numbered rules.  Rule 1, on voting, is implemented in
- * election.c. */
+ * "The witness" in docs/internals/MEMBERSHIP.md has the numbered rules.  Rule 1, on voting, is
+ * implemented in election.c. */
 #include <raft/witness.h>
 
 #include <raft/follower.h>
@@ -41,7 +41,8 @@ static void save_mark(struct raft *r)
 }
 
 /* Handles the leader's request that this witness acknowledge the log up to an index.  raft_step
- * holds the reply back until the mark is durable (rule 2 in docs/internals/WITNESS.md). */
+ * holds the reply back until the mark is durable (rule 2 of "The witness" in
+ * docs/internals/MEMBERSHIP.md). */
 void on_mark(struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position position = { msg->mark.index, msg->term };
@@ -60,8 +61,8 @@ void on_mark(struct raft *r, const struct raft_msg *msg)
  * returns with an old copy of its data directory.  No valid candidate is excluded, because Raft
  * requires a leader to have all committed entries anyway.
  *
- * The witness acknowledges nothing here, so the new mark need not be saved at once (rule 5 in
- * docs/internals/WITNESS.md). */
+ * The witness acknowledges nothing here, so the new mark need not be saved at once (rule 5 of
+ * "The witness" in docs/internals/MEMBERSHIP.md). */
 void witness_on_heartbeat(struct raft *r, const struct raft_msg *msg)
 {
     raise_mark(r, (struct raft_position){ msg->heartbeat.commit, msg->heartbeat.commit_term });
@@ -76,7 +77,8 @@ void witness_save_if_due(struct raft *r)
 
 /* The copy of the mark on disk (`saved_mark`) may be older.  If `mark` refuses this candidate but
  * `saved_mark` would not, a restart could turn the refusal into a vote for a candidate that lacks
- * committed entries.  So in that case, save `mark` now (rule 5 in docs/internals/WITNESS.md). */
+ * committed entries.  So in that case, save `mark` now (rule 5 of "The witness" in
+ * docs/internals/MEMBERSHIP.md). */
 void witness_on_vote(struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position candidate = { msg->vote.last, msg->vote.last_term };
@@ -130,7 +132,7 @@ static void start_catch_up_round(struct raft *r, raft_index stored, raft_index t
 
 /* Sets `r->witness.is_needed`, which says whether commits rely on the witness.  It becomes true
  * when too few voters with a log respond in time to form a majority, and false when they have
- * caught up (docs/internals/WITNESS.md, rule 4).
+ * caught up (rule 4 of "The witness" in docs/internals/MEMBERSHIP.md).
  *
  * `stored` is the highest index that has a majority without the witness.  `committable` is the
  * highest index that would have a majority with the witness. */
@@ -184,7 +186,8 @@ static raft_index choose_mark(const struct raft *r, raft_index committable)
     if (r->witness.is_needed) {
         /* The mark must not exceed `committable`, because entries after that index may not be on
          * any server's disk yet.  If a crash erased them everywhere, no candidate's log would reach
-         * the mark, and the witness could never vote again (docs/internals/WITNESS.md, rule 3). */
+         * the mark, and the witness could never vote again (rule 3 of "The witness" in
+         * docs/internals/MEMBERSHIP.md). */
         return committable;
     }
     /* Commits do not need the witness now.  Still make the witness save an index now and then, to

@@ -1,5 +1,5 @@
 /* charges.c - refuses the writes that would exceed one of the two limits on space
- * (docs/internals/SPACE.md).
+ * ("Space" in docs/internals/STORAGE.md).
  *
  * The *charge limit* protects the disks.  Each member reports to the leader how far the total of
  * all charges may grow before its own disk is full.  The charge limit is the highest total that the

@@ -30,7 +30,7 @@ enum {
  * NOT_EXPENSIVE.  A write that exceeds the limits of its class changes nothing, and the leader
  * proposes it again in a higher class: first MODERATELY_EXPENSIVE, then EXPENSIVE_READS or
  * EXPENSIVE_RESULTS.  The leader pauses between expensive entries, so that they do not hold up
- * other writes (docs/internals/WORK.md). */
+ * other writes ("Expensive writes" in docs/internals/PROCESS.md). */
 enum write_cost {
     EXPENSIVE_READS, /* The entry may read as much as any transaction is allowed to. */
     /* The entry may return a large result, but has the read limit of MODERATELY_EXPENSIVE. */

@@ -7,7 +7,7 @@
 #include <raft/raft.h>
 
 /* What a member reports about its disk space.  The leader admits only writes whose charges the
- * members can store (docs/internals/SPACE.md). */
+ * members can store ("Space" in docs/internals/STORAGE.md). */
 struct space_report {
     /* Each write adds its charge to a running total, which covers all writes since the cluster was
      * created.  The member has allocated enough disk blocks to store writes until that total

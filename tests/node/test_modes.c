@@ -1,6 +1,6 @@
 /* test_modes.c - what a node may do in each mode.  The table is that of
- * docs/internals/MODES.md.  Each row puts a healthy follower into one mode, and asks every
- * question. */
+ * "Modes" in docs/internals/HEALTH.md.  Each row puts a healthy follower into one mode, and asks
+ * every question. */
 #include "cluster.h"
 #include "tests/support/test.h"
 

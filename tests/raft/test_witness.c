@@ -1,4 +1,5 @@
-/* test_witness.c - one test for each sentence of the rules in docs/internals/WITNESS.md. */
+/* test_witness.c - one test for each sentence of the rules of "The witness" in
+ * docs/internals/MEMBERSHIP.md. */
 #include "tests/raft/raft_fixture.h"
 #include "tests/support/test.h"
 

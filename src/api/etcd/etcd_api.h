@@ -1,7 +1,8 @@
 /* etcd_api.h - the entry points through which the HTTP workers and the routing reach etcd's API.
  *
  * Clients call that API either by gRPC or through the *JSON gateway*, which offers the same methods
- * as HTTP POSTs under /v3.  docs/internals/ETCD_API.md follows a call through this folder. */
+ * as HTTP POSTs under /v3.  "etcd's API" in docs/internals/REQUESTS.md follows a call through this
+ * folder. */
 #ifndef API_ETCD_ETCD_API_H
 #define API_ETCD_ETCD_API_H
 

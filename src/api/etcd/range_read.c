@@ -4,7 +4,7 @@
  * order, a pass may scan the whole range several times.  The first scan keeps the first N items in
  * sort order, the second scan keeps the next N, and so on (sorter.h).
  *
- * See range_read.h, and "Large responses" in docs/internals/ETCD_API.md. */
+ * See range_read.h, and "Large responses" in docs/internals/REQUESTS.md. */
 #include <api/etcd/range_read.h>
 
 #include <api/etcd/encoder.h>

@@ -331,7 +331,7 @@ bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct
 /* ---- The fast path
  *
  * Building and checking cJSON's tree would cost a batch of sets more than a quarter of its rate
- * (docs/internals/SPEED.md).  So the simplest batches are read straight from the body.
+ * ("Speed" in docs/internals/PROCESS.md).  So the simplest batches are read straight from the body.
  * Everything else, including every error, is left to batch_read. */
 
 static bool scan_operation(struct json_scan *s, struct kv_op *op)

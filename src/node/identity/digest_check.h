@@ -1,7 +1,8 @@
 /* digest_check.h - finds nodes whose data differs from the other members'.
  *
  * The *digest* is a hash of the whole state, which is updated with each applied entry. The leader
- * regularly compares the members' digests at one log index (docs/internals/DIGESTS.md). */
+ * regularly compares the members' digests at one log index ("Digests" in
+ * docs/internals/HEALTH.md). */
 #ifndef NODE_IDENTITY_DIGEST_CHECK_H
 #define NODE_IDENTITY_DIGEST_CHECK_H
 

@@ -3,7 +3,7 @@
  * All flags are false on a healthy node, and several can be true at once.  Each flag is set by the
  * one module that its comment names.  Do not combine flags by hand: modes.h answers whether the
  * node may apply, flush, vote or lead, and health/serving.h whether it may serve clients.
- * docs/internals/MODES.md has a table of all modes. */
+ * "Modes" in docs/internals/HEALTH.md has a table of all modes. */
 #ifndef NODE_SHARED_MODE_FLAGS_H
 #define NODE_SHARED_MODE_FLAGS_H
 

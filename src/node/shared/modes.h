@@ -9,8 +9,8 @@
  * Example: while a defragmentation copies the state's file, the node applies entries to its write
  * buffer in memory, but does not flush that buffer to the file.
  *
- * docs/internals/MODES.md has a table of all decisions.  The functions are inline because most of
- * them run in every iteration of the event loop. */
+ * "Modes" in docs/internals/HEALTH.md has a table of all decisions.  The functions are inline
+ * because most of them run in every iteration of the event loop. */
 #ifndef NODE_SHARED_MODES_H
 #define NODE_SHARED_MODES_H
 

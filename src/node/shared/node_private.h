@@ -38,7 +38,7 @@ struct configs;
 struct peer;
 
 /* The budget of processor time for one loop iteration, in units of about 50 ns
- * (docs/internals/WORK.md). */
+ * ("Sharing the event loop" in docs/internals/PROCESS.md). */
 enum { WORK_PER_ITERATION = 8 * WORK_SLICE };
 /* Once a loop iteration has spent this long waiting for reads from one store (the log or the
  * state), further reads from that store are put off until the next iteration. */

@@ -20,7 +20,7 @@
  * A node that has lost its state (health/repair.c) follows no leader, so it asks each of its peers
  * in turn for a snapshot.
  *
- * A follower that has no disk space for the snapshot stays behind (docs/internals/SPACE.md, "A
+ * A follower that has no disk space for the snapshot stays behind (docs/internals/STORAGE.md, "A
  * member that is fuller than the majority"). */
 #include <node/snapshot/snapshot_fetch.h>
 

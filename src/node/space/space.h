@@ -1,5 +1,5 @@
-/* space.h - manages this node's disk space.  docs/internals/SPACE.md explains the scheme with a
- * worked example.  The code in this directory works in three steps:
+/* space.h - manages this node's disk space.  "Space" in docs/internals/STORAGE.md explains the
+ * scheme with a worked example.  The code in this directory works in three steps:
  *
  *   1. space_measure.c measures the log, the state and the disk.
  *   2. space_budget.c computes this node's free space.  space_quorum.c computes how much data

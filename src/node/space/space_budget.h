@@ -1,5 +1,6 @@
 /* space_budget.h - pure functions that compute a node's disk space budget from the measurements of
- * space_measure.c.  docs/internals/SPACE.md has a worked example, and lists the safety margins.
+ * space_measure.c.  "Space" in docs/internals/STORAGE.md has a worked example, and lists the safety
+ * margins.
  *
  * Each node promises the leader that it has space for writes until the running total of all charges
  * reaches `charge_limit`.  The promise counts only disk blocks that the node's files already own,

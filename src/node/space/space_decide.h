@@ -1,5 +1,5 @@
 /* space_decide.h - pure functions that make the decisions about disk space.  Their inputs come from
- * space_budget.h, and their callers carry out the decisions (docs/internals/SPACE.md).
+ * space_budget.h, and their callers carry out the decisions ("Space" in docs/internals/STORAGE.md).
  *
  * Terms used in this file:
  *   charge         the most bytes that one write can add to the state's file

@@ -1,5 +1,6 @@
 /* space_measure.h - collects facts about disk space from the log store, the state store, the file
- * system and the state machine.  These functions decide nothing (docs/internals/SPACE.md). */
+ * system and the state machine.  These functions decide nothing ("Space" in
+ * docs/internals/STORAGE.md). */
 #ifndef NODE_SPACE_SPACE_MEASURE_H
 #define NODE_SPACE_SPACE_MEASURE_H
 

@@ -2,7 +2,8 @@
  *
  * The event loop must not be blocked for long.  So each long operation gets a budget in `*work`,
  * subtracts the cost of each step from it, and pauses when it reaches 0.  The costs are
- * estimated, in *units of work* of about 50 ns.  docs/internals/WORK.md has more. */
+ * estimated, in *units of work* of about 50 ns.  "Sharing the event loop" in
+ * docs/internals/PROCESS.md has more. */
 #ifndef STATEMACHINE_MVCC_WORK_H
 #define STATEMACHINE_MVCC_WORK_H
 

@@ -1,7 +1,7 @@
 /* test_space_budget.c - the figures of one node's space, and of a majority's, for real numbers.
  *
- * The first test is the worked example of docs/internals/SPACE.md.  The rows of the tables vary
- * that example, and each row says which margin it depends on.  All sizes are in MiB. */
+ * The first test is the worked example under "Space" in docs/internals/STORAGE.md.  The rows of the
+ * tables vary that example, and each row says which margin it depends on.  All sizes are in MiB. */
 #include "mebibytes.h"
 #include "tests/support/test.h"
 

@@ -1,7 +1,7 @@
 /* test_space_decide.c - the decisions about space, for real numbers.
  *
- * The tables continue the worked example of docs/internals/SPACE.md: 902 MiB are charged, and a
- * step is a quarter of a MiB.  All sizes are in MiB. */
+ * The tables continue the worked example under "Space" in docs/internals/STORAGE.md: 902 MiB are
+ * charged, and a step is a quarter of a MiB.  All sizes are in MiB. */
 #include "mebibytes.h"
 #include "tests/support/test.h"
 

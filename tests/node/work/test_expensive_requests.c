@@ -1,6 +1,6 @@
-/* test_expensive_requests.c - the most expensive requests of each kind (docs/internals/WORK.md).
- * Their work is counted in the store, so that a read which the node forgets to charge still shows.
- */
+/* test_expensive_requests.c - the most expensive requests of each kind ("Testing the units" in
+ * docs/internals/PROCESS.md).  Their work is counted in the store, so that a read which the node
+ * forgets to charge still shows. */
 #include "tests/node/one_node.h"
 #include "tests/statemachine/statemachine_fixture.h"
 #include "tests/support/test.h"

@@ -1,4 +1,5 @@
-/* test_work_units.c - holds the units of work (docs/internals/WORK.md) against processor time.
+/* test_work_units.c - holds the units of work ("Testing the units" in docs/internals/PROCESS.md)
+ * against processor time.
  *
  * For each dataset and each kind of request, the test draws hostile parameters, and sends bursts of
  * that request to a real node.  Each burst is followed by another client's put.  Three things must

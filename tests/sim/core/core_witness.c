@@ -1,5 +1,6 @@
-/* core_witness.c - tier 1: which nodes are witnesses, and their rules (I27), numbered as in
- * docs/internals/WITNESS.md.  A breach of rule 1 shows as a leader without a committed entry. */
+/* core_witness.c - tier 1: which nodes are witnesses, and their rules (I27), numbered as under
+ * "The witness" in docs/internals/MEMBERSHIP.md.  A breach of rule 1 shows as a leader without a
+ * committed entry. */
 #include "tests/sim/core/core.h"
 
 #include <raft/raft_state.h>

@@ -1,4 +1,4 @@
-/* charge_limit.h - the leader's side of space management (docs/internals/SPACE.md).
+/* charge_limit.h - the leader's side of space management ("Space" in docs/internals/STORAGE.md).
  *
  * The cluster keeps a running total of all charges.  Each member reports how high that total may
  * rise before its own file is full.  The leader takes the highest value that a majority can store,

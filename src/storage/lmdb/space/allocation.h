@@ -1,5 +1,5 @@
 /* allocation.h - the disk blocks that a store holds for its next writes, so that no other program
- * can take them.  The node decides how many blocks to hold (docs/internals/SPACE.md).
+ * can take them.  The node decides how many blocks to hold ("Space" in docs/internals/STORAGE.md).
  *
  * There are two strategies.  At first the data file holds the blocks (in_place.h):
  *
