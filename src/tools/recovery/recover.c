@@ -270,7 +270,7 @@ int recover_command(int argc, char **argv)
         .arguments = "",
         .summary =
             "turns a stopped node into a new cluster with one member\n\n"
-            "Use it if a majority of the members is lost for good, or if the node's damaged\n"
+            "Use it if half of the voters or more are lost for good, or if the node's damaged\n"
             "files are the only copy of the data.  Give the flags with which the node was\n"
             "started; --data-dir and --id identify it.  The command prints what may be lost,\n"
             "and asks for confirmation.  See holdfast(1).",
