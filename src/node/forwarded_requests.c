@@ -181,6 +181,7 @@ void forwarded_on_change(struct node *node, raft_id from, const struct frame *fr
     struct remote *remote = remote_new(node, from, frame->request, OP_CHANGE, on_change_done);
     remote->op.deadline_ms = node_now(node) + frame->change.timeout_ms;
     remote->op.change.request = &remote->change;
+    remote->op.change.is_from_follower = true;
     remote->change = frame->change.change;
     remote->op.credential.kind =
         frame->change.is_unchecked ? CREDENTIAL_UNCHECKED : CREDENTIAL_NODE;

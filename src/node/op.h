@@ -516,6 +516,9 @@ enum change_stage {
  * transfer of leadership (MEMBER_TRANSFER_LEADER) completes when the new leader is known. */
 struct change_op {
     const struct member_change *request;
+    /* True if a follower has forwarded the request.  If this node loses the leadership, it fails
+     * the request with ERR_NO_LEADER, and the follower asks the next leader. */
+    bool is_from_follower;
     /* The result: the cluster's configuration after the change, and its leader at that moment. */
     struct configuration *configuration;
     raft_id leader;
@@ -527,7 +530,7 @@ struct change_op {
     raft_index index;
     raft_id old_leader;
     struct forwarded forwarded;
-    bool may_be_in_log; /* An earlier leader got the request, and its answer never came. */
+    bool may_be_in_log; /* An earlier leader got the request, and may have proposed it. */
 };
 
 /* ---- backups

@@ -6,7 +6,10 @@
  *
  * A request describes the desired result, such as "X is not a member", so it is safe to repeat. If
  * the leader fails, the request is sent again to the next leader. A failure of that attempt says
- * nothing about the first one, so the outcome is then unknown. */
+ * nothing about the first one, so the outcome is then unknown.
+ *
+ * Only the node that has the client sends a request again. A former leader cannot know whether the
+ * request is still open: the client may have had its answer, and may have undone the change. */
 #include <node/membership/change_requests.h>
 
 #include <auth/auth.h>
@@ -274,6 +277,10 @@ static void check_transfer(struct node *node, struct op *op, uint64_t now_ms)
 
 static void forward(struct node *node, struct op *op, uint64_t now_ms)
 {
+    if (op->change.is_from_follower) {
+        refuse(node, op, ERR_NO_LEADER, "");
+        return;
+    }
     if (!peers_can_forward(node))
         return;
     struct frame frame = { .type = FRAME_CHANGE, .request = ++node->next_request };
@@ -311,7 +318,8 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
         return;
     enum err err = frame->change_reply.err;
     enum outcome outcome = frame->change_reply.outcome;
-    if (err == ERR_NO_LEADER && outcome == OUTCOME_NOT_APPLIED) {
+    if (err == ERR_NO_LEADER) {
+        op->change.may_be_in_log |= outcome != OUTCOME_NOT_APPLIED;
         peers_pause_forwarding(node, from, op->change.forwarded.term, err);
         op->change.stage = CHANGE_WAITING;
         return;

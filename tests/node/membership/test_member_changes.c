@@ -840,3 +840,39 @@ TEST(a_refused_second_attempt_does_not_report_the_change_as_not_applied)
     ck_assert_int_eq(op.outcome, OUTCOME_UNKNOWN);
     cluster_free(cluster);
 }
+
+/* In the next two tests the leader is paused with a change in its socket.  The follower has the
+ * next leader make the change, and the client undoes it before the old leader resumes. */
+enum { PAUSE_MS = 8000 };
+
+TEST(a_former_leader_does_not_repeat_an_addition_that_was_undone)
+{
+    struct cluster *cluster = reliable_cluster(3, 54);
+    uint32_t leader = must_lead(cluster), follower = (leader + 1) % 3;
+    struct node_member members[MEMBERS_MAX];
+    const struct node *node = cluster_node(cluster, follower);
+    cluster_pause(cluster, leader, PAUSE_MS);
+    must_change(cluster, follower,
+                (struct member_change){ .type = MEMBER_ADD, .raft_addr = "new:9001" });
+    cluster_run(cluster, 100);
+    ck_assert_uint_eq(node_members(node, members), 4);
+    for (uint32_t i = 0; i < 4; i++)
+        if (!members[i].voter)
+            must_change(cluster, follower,
+                        (struct member_change){ .type = MEMBER_REMOVE, .id = members[i].id });
+    cluster_run(cluster, 2 * PAUSE_MS);
+    ck_assert_uint_eq(node_members(node, members), 3);
+    cluster_free(cluster);
+}
+
+TEST(a_former_leader_does_not_repeat_a_transfer_that_was_undone)
+{
+    struct cluster *cluster = reliable_cluster(3, 55);
+    uint32_t leader = must_lead(cluster), first = (leader + 1) % 3, second = (leader + 2) % 3;
+    cluster_pause(cluster, leader, PAUSE_MS);
+    must_change(cluster, first, about(MEMBER_TRANSFER_LEADER, cluster, first));
+    must_change(cluster, first, about(MEMBER_TRANSFER_LEADER, cluster, second));
+    cluster_run(cluster, 2 * PAUSE_MS);
+    ck_assert_uint_eq(must_lead(cluster), second);
+    cluster_free(cluster);
+}
