@@ -83,7 +83,7 @@ $(foreach log,$(ALONE_LOGS),$(eval $(log): $(earlier_logs))$(eval earlier_logs +
 C_PROGRAMS := $(basename $(filter %.c,$(FOUND_TESTS)))
 # `make check TESTS=...` builds only the programs of those tests.
 NEEDED_PROGRAMS = $(filter $(basename $(TESTS)),$(C_PROGRAMS)) \
-    $(foreach test,$(filter-out $(FOUND_TESTS),$(TESTS)),$(error there is no test $(test))) \
+    $(foreach test,$(filter-out $(FOUND_TESTS),$(TESTS)),$(error there is no test $(test); give its path from the top folder)) \
     $(if $(filter-out tests/lint/%,$(filter %.py %.bash,$(TESTS))),$(TEST_TOOLS))
 # Automake's own rule names these programs too, but before this file has defined them.
 recheck: $(NEEDED_PROGRAMS)

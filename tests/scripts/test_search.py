@@ -78,9 +78,9 @@ class Search(unittest.TestCase):
     def test_a_run_that_the_machine_cannot_make_is_no_finding(self):
         self.assertRegex(self.search("1s", "chaos", SKIPS="chaos.py"), r"chaos \d+ s skipped")
 
-    def test_a_duration_needs_its_unit(self):
-        for arguments in (), ("10",), ("10m", "sim"), ("3s",):
-            self.assertIn("usage: ", self.search(*arguments, status=2))
+    def test_a_wrong_argument_is_explained(self):
+        for arguments, says in ("", "duration"), ("10", "unit"), ("10m sim", 'kind "sim"'), ("3s", "too short"):
+            self.assertIn(says, self.search(*arguments.split(), status=2))
 
 
 if __name__ == "__main__":
