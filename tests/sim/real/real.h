@@ -94,6 +94,8 @@ struct real_node {
     enum raft_role role;
     raft_term role_term;
     uint32_t n_additions; /* the requests to add it, except those that ended as not applied */
+    /* Its clients' open requests for changes.  Those of real_submit_op count as open for ever. */
+    uint32_t n_open_changes;
 };
 
 /* Drawn from the seed.  Chances in per mille, times in microseconds. */

@@ -276,8 +276,10 @@ void real_unreachable(struct real_world *w, uint32_t i, raft_id peer, enum lane 
 
 static void take_op(struct real_world *w, struct real_node *m, void *arg)
 {
+    struct op *op = arg;
     (void)w;
-    node_submit(m->node, arg);
+    m->n_open_changes += op->type == OP_CHANGE;
+    node_submit(m->node, op);
 }
 
 void real_submit_op(struct real_world *w, uint32_t node, struct op *op)

@@ -400,6 +400,8 @@ void real_check_frame(struct real_world *w, uint32_t from, uint32_t to, const st
     bool is_fenced = w->node[from].node != NULL && w->node[from].node->modes.fenced;
     MUST(!is_fenced || decoded.type == FRAME_REPORT || decoded.type == FRAME_REPORT_REPLY,
          "I28: n%u is fenced, and sends more than reports", from + 1);
+    MUST(decoded.type != FRAME_CHANGE || w->node[from].n_open_changes > 0,
+         "I35: n%u asks for a change that no client of it is waiting for", from + 1);
     if (real_is_witness(w, to))
         real_witness_check_frame(w, w->node[from].node, &decoded);
     if (decoded.type == FRAME_REPORT)

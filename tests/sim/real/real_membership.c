@@ -39,6 +39,7 @@ struct change_request {
     struct op op;
     struct member_change change;
     struct real_world *world;
+    struct real_node *asked;
     bool replaces_learner;
 };
 
@@ -67,6 +68,7 @@ static void change_done(struct op *op)
     struct real_node *joiner = joiner_of(change_request->world, &change_request->change);
     if (joiner != NULL && op->outcome == OUTCOME_NOT_APPLIED)
         joiner->n_additions--;
+    change_request->asked->n_open_changes--;
     uint64_t *coverage = change_request->world->coverage;
     if (op->err == OK)
         coverage[change_request->change.type == MEMBER_TRANSFER_LEADER
@@ -205,6 +207,8 @@ static void ask(struct real_world *w, uint32_t at, struct change_request *change
     struct real_node *joiner = joiner_of(w, &change_request->change);
     if (joiner != NULL)
         joiner->n_additions++;
+    change_request->asked = &w->node[at];
+    change_request->asked->n_open_changes++;
     node_submit(w->node[at].node, &change_request->op);
     real_turn(w, at);
 }
