@@ -17,8 +17,10 @@
 #include <statemachine/mvcc/updates.h>
 #include <statemachine/mvcc/versions.h>
 #include <statemachine/mvcc/work.h>
+#include <statemachine/txn/delete.h>
+#include <statemachine/txn/dispatch.h>
+#include <statemachine/txn/operation.h>
 #include <statemachine/txn/revert.h>
-#include <statemachine/txn/steps.h>
 #include <wire/command/command_program.h>
 
 #include <stdlib.h>
@@ -213,13 +215,13 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
         *step.result = (struct kv_result){ .type = op->type };
     enum err err;
     if (!run->has_run_guards)
-        err = operation_plan(&step);
+        err = dispatch_plan(&step);
     else if (!is_program)
-        err = operation_end_lease(&step, command->lease.id);
+        err = delete_lease_keys(&step, command->lease.id);
     else if (op->type == KV_REVERT)
-        err = operation_revert(&step);
+        err = revert_run(&step);
     else
-        err = operation_run(&step);
+        err = dispatch_run(&step);
     if (err != OK || run->is_range_unfinished)
         return err;
     if (shows_not_ready(&step)) {

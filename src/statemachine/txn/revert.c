@@ -217,7 +217,7 @@ static enum err check_revisions(const struct step *step)
     return OK;
 }
 
-enum err operation_revert(const struct step *step)
+enum err revert_run(const struct step *step)
 {
     enum err err = step->run->is_range_unfinished ? OK : check_revisions(step);
     if (err == OK)

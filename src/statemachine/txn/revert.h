@@ -4,13 +4,13 @@
 #define STATEMACHINE_TXN_REVERT_H
 
 #include <base/err.h>
-#include <statemachine/txn/steps.h>
+#include <statemachine/txn/operation.h>
 
 /* Runs or continues a KV_REVERT.  Call again as long as `step->run->is_range_unfinished` is set.
  *
  * Unless the revert is a `dry_run`, program.c makes two complete passes.  The first, with
  * `step->run->is_trial` set, writes nothing and makes all checks, such as for free space.  The
  * second writes without repeating those checks, so it cannot be refused halfway. */
-MUST_CHECK enum err operation_revert(const struct step *step);
+MUST_CHECK enum err revert_run(const struct step *step);
 
 #endif

@@ -1,0 +1,166 @@
+/* delete.c - deletes keys one page at a time, or only hides them in a trial run. */
+#include <statemachine/txn/delete.h>
+
+#include <auth/auth.h>
+#include <statemachine/lease/lease_store.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/ranges.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/updates.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/statemachine_leases.h>
+#include <statemachine/txn/program.h>
+#include <wire/command/command.h>
+#include <wire/command/command_program.h>
+#include <wire/kv.h>
+#include <wire/log_record.h>
+
+enum {
+    /* How many iterations of delete_simulate_range's loop over the operations take about 50 ns,
+     * which is one unit of the time budget (work.h). */
+    OPS_PER_WORK_UNIT = 2,
+};
+
+static bool is_lease_expiry(const struct command *command)
+{
+    /* When the leader expires a lease, it puts the log index of the grant in `lease.granted`.  When
+     * a client revokes a lease, that field is 0. */
+    return command->type == COMMAND_END_LEASE && command->lease.granted != 0;
+}
+
+void delete_key(const struct step *step, struct slice key, const struct version *before)
+{
+    if (is_lease_expiry(step->command))
+        mvcc_expire(&step->sm->mvcc, key, &before->row, step->work);
+    else
+        mvcc_delete(&step->sm->mvcc, key, &before->row, step->work);
+    leases_move(step->sm, key, before->row.lease, 0);
+    step->run->changes++;
+    step->result->deleted++;
+}
+
+/* Deletes the keys in `run->page`.  `of_lease` is true if they are the keys of a lease, which may
+ * lie far apart, and false if they are consecutive keys of a range. */
+static enum err delete_page(const struct step *step, bool of_lease)
+{
+    struct mvcc *mvcc = &step->sm->mvcc;
+    struct kv_item item;
+    struct version before;
+    enum err err = OK;
+    mvcc->tables.open.writes_adjacent_keys = !of_lease;
+    for (size_t at = 0; err == OK && encoded_items_next(&step->run->page.items, &at, &item);) {
+        err = mvcc_find(mvcc, mvcc_end(mvcc), item.key, &before, step->work);
+        if (err == OK)
+            delete_key(step, item.key, &before);
+    }
+    mvcc->tables.open.writes_adjacent_keys = false;
+    return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
+}
+
+enum err delete_range(const struct step *step)
+{
+    struct program_run *run = step->run;
+    struct list_query query = list_query_of(step->op);
+    query.keys_only = true;
+    query.bytes_max = STEP_LIST_BYTES;
+    list_result_continue(&run->page);
+    enum err err = operation_list(step, query, NULL);
+    if (run->page.more)
+        run->is_range_unfinished = true;
+    return err == OK ? delete_page(step, false) : err;
+}
+
+static enum err delete_if_in_range(const struct step *step, struct slice key)
+{
+    struct mvcc *mvcc = &step->sm->mvcc;
+    struct version before;
+    if (!operation_covers(step->op, key))
+        return OK;
+    if (operation_count_read(step, WORK_LOOKUP + key_extra_work(key)) != OK)
+        return ERR_TOO_LARGE;
+    enum err err = mvcc_find(mvcc, mvcc_end(mvcc), key, &before, step->work);
+    if (err == OK)
+        delete_key(step, key, &before);
+    return err == ERR_KEY_NOT_FOUND ? OK : err;
+}
+
+enum err delete_simulate_range(const struct step *step)
+{
+    struct program_run *run = step->run;
+    size_t at = 0;
+    uint64_t search_work = step->command->n / OPS_PER_WORK_UNIT;
+    enum err err = operation_count_read(step, search_work);
+    work_spend(step->work, search_work);
+    uint32_t this_op_index = run->next;
+    run->hidden[run->n_hidden] = this_op_index;
+    run->n_hidden++;
+    for (uint32_t i = 0; err == OK && i < step->command->n; i++) {
+        const struct kv_op *op = &step->command->ops[i];
+        size_t size = i < this_op_index ? run->outcome.results[i].value.size : 0;
+        struct kv_item item;
+        /* `op` is any operation of the transaction, earlier or later than the range delete.  If
+         * `op` names a key in the deleted range, really delete that key.  `run->hidden` would not
+         * hide it from a direct lookup, nor from a scan if `op` has written it. */
+        bool names_a_key = op->type != KV_SKIP && op->scope == SCOPE_KEY;
+        if (names_a_key)
+            err = delete_if_in_range(step, op->key);
+        /* An earlier append may have created a queue item, and an earlier pop a claim.  Their
+         * results list those keys.  `run->hidden` hides only keys that predate the transaction, so
+         * really delete the new keys that are in the range. */
+        bool may_have_created_key = (op->type == KV_APPEND || op->type == KV_POP) && size > 0;
+        if (may_have_created_key)
+            for (struct slice items = slice_of(run->values.bytes + at, size);
+                 err == OK && kv_items_next(&items, &item);)
+                err = delete_if_in_range(step, item.key);
+        at += size;
+    }
+    return err;
+}
+
+enum err delete_lease_keys(const struct step *step, uint64_t lease)
+{
+    struct list_result *page = &step->run->page;
+    enum err err = step->run->is_range_unfinished
+                       ? OK
+                       : leases_authorize(step->sm, lease, step->command->as, ACCESS_WRITE,
+                                          step->work, &step->run->read_left);
+    if (err != OK)
+        return err;
+    list_result_continue(page);
+    err = leases_list_keys(step->sm, lease, NO_ROW, STEP_LIST_BYTES, page, step->work);
+    step->run->is_range_unfinished = !page->complete || page->more;
+    return err == OK ? delete_page(step, true) : err;
+}
+
+/* Counts the time for deleting `n` keys toward the transaction's read limit, `run->read_left`.
+ * Despite its name, that limit bounds the processor time of large deletes as well as of reads. */
+static enum err count_deletes(const struct step *step, uint64_t n)
+{
+    enum { WORK_DELETE = 4 * WORK_LOOKUP };
+    /* The lowest cost class, NOT_EXPENSIVE, has a read limit so small that merely finding about
+     * 1,000 keys uses it up.  Deleting so few keys is fast, so count nothing extra. */
+    return step->run->cost == NOT_EXPENSIVE ? OK : operation_count_read(step, WORK_DELETE * n);
+}
+
+static enum err on_key_to_delete(const void *arg, struct slice key, struct version *version,
+                                 enum list_choice *choice)
+{
+    enum err err = operation_on_counted_key(arg, key, version, choice);
+    return err == OK ? count_deletes(arg, 1) : err;
+}
+
+enum err delete_plan(const struct step *step)
+{
+    const struct kv_op *op = step->op;
+    if (op->scope == SCOPE_KEY || step->run->cost == EXPENSIVE_READS)
+        return OK;
+    if (step->command->type == COMMAND_PROGRAM)
+        return operation_list(step, list_query_of(op), on_key_to_delete);
+    /* The command is a COMMAND_END_LEASE, which deletes all keys of the lease. */
+    const struct lease *lease = statemachine_lease(step->sm, step->command->lease.id);
+    /* statemachine_lease does not find own leases (own_leases.h), so count 1 for NULL. */
+    uint64_t n_keys = lease != NULL ? lease->n_keys : 1;
+    enum err err = operation_count_read(step, (1 + WORK_ITEM) * n_keys);
+    return err == OK ? count_deletes(step, n_keys) : err;
+}

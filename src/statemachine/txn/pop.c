@@ -1,0 +1,177 @@
+/* pop.c - searches a queue for a job that has no claim, and deletes or claims it. */
+#include <statemachine/txn/pop.h>
+
+#include <base/encoding/lock_key.h>
+#include <base/limits.h>
+#include <base/slice.h>
+#include <statemachine/lease/lease_store.h>
+#include <statemachine/mvcc/claim_cache.h>
+#include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/ranges.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/statemachine_private.h>
+#include <statemachine/statemachine_reads.h>
+#include <statemachine/txn/delete.h>
+#include <statemachine/txn/get.h>
+#include <statemachine/txn/program.h>
+#include <statemachine/txn/put.h>
+#include <wire/command/command_program.h>
+#include <wire/kv.h>
+
+/* Builds the name of the claim on the queue item `job`.  Returns the name, which is stored in
+ * `buf`, or an empty slice if it would be too long.
+ *
+ * The name is the prefix op->to followed by `job`, such as "taken/" + "jobs/mail/7".  The queue's
+ * prefix is not stripped from `job`, so that pops from "jobs/" and from "jobs/mail/" build the same
+ * name. */
+static struct slice claim_key(const struct kv_op *op, struct slice job,
+                              unsigned char buf[KEY_SIZE_MAX])
+{
+    if (op->to.size + job.size > KEY_SIZE_MAX)
+        return slice_of(NULL, 0);
+    slice_copy(slice_copy(buf, op->to), job);
+    return slice_of(buf, op->to.size + job.size);
+}
+
+/* Sets *is_free to true if the queue item `job` can be claimed.  The item is free if its claim
+ * (claim_key) does not exist. */
+static enum err check_claim(const struct step *step, struct slice job, bool *is_free)
+{
+    unsigned char buf[KEY_SIZE_MAX];
+    struct slice claim = claim_key(step->op, job, buf);
+    struct version version;
+    *is_free = false;
+    if (claim.size == 0)
+        return OK; /* The claim's name would be too long, so this item cannot be claimed. */
+    enum err err = operation_count_read(step, WORK_LOOKUP + key_extra_work(claim));
+    if (err == OK)
+        err = mvcc_find(&step->sm->mvcc, operation_view(step->run), claim, &version, step->work);
+    if (err != OK && err != ERR_KEY_NOT_FOUND)
+        return err;
+    *is_free =
+        err == ERR_KEY_NOT_FOUND || operation_is_hidden(step, claim, version.row.at.revision);
+    return OK;
+}
+
+/* Returns true if `key` stands for a client that holds or awaits a lock.  The lock "jobs" keeps
+ * such keys under "jobs/", but they are not jobs. */
+static bool belongs_to_lock(const struct step *step, struct slice key,
+                            const struct version *version)
+{
+    return leases_is_lock_key(step->sm, key) &&
+           (version->row.lease == lock_key_lease(key) || lock_key_is_unambiguous(key));
+}
+
+/* Handles a key of the queue that has no claim.  A pop ends its scan there.  With `dry_run`, it
+ * only counts the job, and ends the scan at op->number jobs. */
+static enum err on_unclaimed_key(const struct step *step, struct slice key,
+                                 const struct version *version, enum list_choice *choice)
+{
+    struct program_run *run = step->run;
+    /* The cache records ranges in which every key is claimed, so it must not go past this one. */
+    run->uses_claim_cache = false;
+    *choice = LIST_SKIP;
+    if (belongs_to_lock(step, key, version))
+        return OK;
+    if (step->op->dry_run)
+        run->available_jobs++;
+    else
+        encoded_items_add(&run->page.items, &(struct kv_item){ .key = key });
+    if (!step->op->dry_run || run->available_jobs >= step->op->number)
+        *choice = LIST_STOP;
+    return step->op->dry_run ? OK : operation_refuse_overdue(step, version);
+}
+
+/* The filter with which a pop searches its queue for a job that no worker has claimed. */
+static enum err on_queue_key(const void *arg, struct slice job, struct version *version,
+                             enum list_choice *choice)
+{
+    const struct step *step = arg;
+    struct program_run *run = step->run;
+    bool uses_cache = run->uses_claim_cache;
+    uint64_t counted = 0;
+    /* `job` is a key in a queue.  The claim cache (claim_cache.h) may know that all keys from `job`
+     * up to `run->jump_to` are already taken by workers.  If so, stop the listing, and let the
+     * caller restart it after `run->jump_to`.  `counted` is what reading the skipped keys would
+     * have cost. */
+    if (uses_cache)
+        run->jump_to = claim_scan_jump(&run->claim_scan, job, &counted);
+    if (run->jump_to.size > 0) {
+        *choice = LIST_STOP;
+        return operation_count_read(step, counted);
+    }
+    int64_t read_left_before = run->read_left;
+    enum err err = operation_on_listed_key(step, job, version, choice);
+    bool is_free = *choice == LIST_ADD;
+    if (err == OK && is_free && step->op->to.size > 0)
+        err = check_claim(step, job, &is_free);
+    if (err == OK && is_free)
+        return on_unclaimed_key(step, job, version, choice);
+    *choice = LIST_SKIP;
+    if (err == OK && uses_cache)
+        claim_scan_record(&step->sm->mvcc.claims, &run->claim_scan, step->op->key, step->op->to,
+                          job, (uint64_t)(read_left_before - run->read_left));
+    return err;
+}
+
+/* Takes the queue item with the key `job`, and adds it to the result of a KV_POP.  If op->to is
+ * empty, the item is deleted.  Otherwise the item stays in the queue, and the pop creates a claim
+ * with the prefix op->to. */
+static enum err take(const struct step *step, struct slice job)
+{
+    const struct kv_op *op = step->op;
+    struct mvcc *mvcc = &step->sm->mvcc;
+    unsigned char buf[KEY_SIZE_MAX];
+    struct version version;
+    enum err err = op->to.size > 0 ? put_create(step, claim_key(op, job, buf)) : OK;
+    if (err == OK)
+        err = mvcc_find(mvcc, mvcc_end(mvcc), job, &version, step->work);
+    if (err == OK)
+        err = get_key(step, job, &version);
+    if (err == OK && op->to.size == 0)
+        delete_key(step, job, &version);
+    /* delete_key increments this count, but the result of a KV_POP must not report deletions. */
+    step->result->deleted = 0;
+    return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
+}
+
+/* Returns true if this operation reads the latest state of every key.  Only then may it use the
+ * claim cache (claim_cache.h), which records which jobs are claimed in the latest state. */
+static bool sees_latest_keys(const struct step *step)
+{
+    const struct statemachine *sm = step->sm;
+    bool has_simulated_deletes = step->run->n_hidden > 0;
+    if (has_simulated_deletes)
+        return false;
+    bool is_log_entry = step->run == sm->run;
+    if (is_log_entry)
+        return true;
+    bool reads_latest_revision = step->run->revision == sm->mvcc.revision;
+    bool is_entry_half_applied = sm->run->revision != 0 || sm->mvcc.unfinished_changes > 0;
+    return reads_latest_revision && !is_entry_half_applied;
+}
+
+enum err pop_run(const struct step *step)
+{
+    const struct kv_op *op = step->op;
+    struct program_run *run = step->run;
+    bool claims = op->to.size > 0;
+    if (op->dry_run && op->number == 0)
+        return OK;
+    if (!run->is_range_unfinished)
+        run->uses_claim_cache = claims && sees_latest_keys(step);
+    if (!run->is_range_unfinished && run->uses_claim_cache)
+        run->claim_scan = claim_scan_begin(&step->sm->mvcc.claims, op->key, op->to);
+    run->jump_to = slice_of(NULL, 0);
+    enum err err = operation_list(step, list_query_of(op), on_queue_key);
+    if (err == OK && run->jump_to.size > 0) {
+        list_result_set_last(&run->page, run->jump_to);
+        list_result_continue(&run->page);
+        run->is_range_unfinished = true;
+    }
+    if (err != OK || run->is_range_unfinished)
+        return err;
+    struct slice job = operation_first_key(run);
+    return job.size > 0 ? take(step, job) : OK;
+}

@@ -1,0 +1,191 @@
+/* put.c - writes a key, and attaches it to its lease. */
+#include <statemachine/txn/put.h>
+
+#include <statemachine/charges.h>
+#include <statemachine/lease/lease_store.h>
+#include <statemachine/mvcc/rows.h>
+#include <statemachine/mvcc/tables.h>
+#include <statemachine/mvcc/updates.h>
+#include <statemachine/mvcc/versions.h>
+#include <statemachine/mvcc/work.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/txn/delete.h>
+#include <statemachine/txn/integer.h>
+#include <statemachine/txn/program.h>
+#include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
+#include <wire/kv.h>
+
+enum {
+    /* A put with `keep_value` copies the key's stored value into the new version of the key.
+     * Copying this many bytes, and later writing them to disk, costs one unit of work. */
+    WORK_COPY_BYTES = 16,
+};
+
+static enum err put(const struct step *step, struct slice key, const struct version *before,
+                    struct slice value, uint64_t lease)
+{
+    struct index_row row;
+    const struct index_row *old = before != NULL ? &before->row : NULL;
+    struct growth growth = { 0 };
+    growth_add_put(&growth, key.size, old, value.size, lease != 0);
+    /* A trial run leaves the keys of deleted ranges stored.  Those keys still count toward the
+     * quota, which could refuse a put that fits in the real run.  So in a trial, let the put use no
+     * quota. */
+    if (step->run->is_trial)
+        growth.data_bytes = 0;
+    bool is_claim = step->op->type == KV_POP;
+    enum err err =
+        is_claim ? charges_check_claim(step->sm, growth) : charges_check(step->sm, growth);
+    if (err == OK)
+        err = mvcc_put(&step->sm->mvcc, key, old, value, lease, &row, step->work);
+    if (err != OK)
+        return err;
+    leases_move(step->sm, key, before != NULL ? before->row.lease : 0, lease);
+    step->run->changes++;
+    step->result->created = before == NULL;
+    step->result->revision = row.at.revision;
+    step->result->create_revision = row.create_revision;
+    step->result->version = row.version;
+    return operation_report_time_left(step, lease);
+}
+
+/* To attach a key to a lease, the client needs write access to all keys of that lease.  Returns
+ * true if an earlier put in this transaction has already passed that check for the same lease.  The
+ * check need not be repeated then: any key that the lease has gained since was written by this same
+ * client. */
+static bool lease_is_authorized(const struct step *step)
+{
+    /* Search only this many earlier operations, so that a long transaction does not take quadratic
+     * time.
+     *
+     * All nodes must use the same number.  If the search finds nothing, the lease's keys are read
+     * again, which counts against the transaction's read limit.  With different numbers, a
+     * transaction could thus fail on one node and succeed on another. */
+    enum { SEARCHED = 1024 };
+    const struct program_run *run = step->run;
+    uint32_t first = run->next > SEARCHED ? run->next - SEARCHED : 0;
+    for (uint32_t i = run->next; i-- > first;) {
+        const struct kv_result *result = &run->outcome.results[i];
+        if (step->command->ops[i].lease == step->op->lease &&
+            (result->type == KV_SET || result->type == KV_APPEND || result->created))
+            return true;
+    }
+    work_spend(step->work, first > 0 ? SEARCHED / WORK_LOOKUP : 0);
+    return false;
+}
+
+enum err put_set(const struct step *step, struct slice key, struct version *before,
+                 struct slice value)
+{
+    const struct kv_op *op = step->op;
+    uint64_t as = step->command->as;
+    if (as != 0 && op->lease != 0 && op->ttl_ms == 0 && lease_is_authorized(step))
+        as = 0;
+    uint64_t current = before != NULL ? before->row.lease : 0;
+    bool keeps_value = op->keep_value || op->type == KV_TOUCH;
+    enum err err = op->lease != 0 ? leases_prepare(step->sm, op, current, as, step->work,
+                                                   &step->run->read_left)
+                                  : OK;
+    if (err != OK)
+        return err;
+    /* A touch, or a put with `keep_value`, writes the key's stored value again.  So a tiny request
+     * can make the node spend processor time on copying a value of any size, even if the
+     * transaction later fails.  To bound that time, count the copy toward the transaction's read
+     * limit. */
+    if (keeps_value)
+        err = operation_count_read(step, before->row.value_size / WORK_COPY_BYTES);
+    if (err == OK && keeps_value)
+        err = operation_read_value(step, key, before);
+    step->result->copied_bytes = keeps_value ? before->value.size : 0;
+    if (keeps_value)
+        value = before->value;
+    uint64_t lease = op->keep_lease ? current : op->lease;
+    if (err == OK)
+        err = put(step, key, before, value, lease);
+    /* The put has failed, but leases_prepare has already created a lease for the key's time to
+     * live.  A rollback would miss that lease, because it finds leases only through the keys that
+     * were changed.  So drop the lease here. */
+    if (err != OK && op->ttl_ms > 0)
+        leases_discard(step->sm, op->lease);
+    return err;
+}
+
+/* Fails a KV_ADD whose sum is out of range.  The error reports how long the key has left to live,
+ * so that a client that uses the key as a rate limiter knows when to try again. */
+static enum err fail_out_of_range(const struct step *step, const struct version *version)
+{
+    enum err err = operation_report_time_left(step, version->row.lease);
+    step->run->outcome.failed_left_ms = step->result->left_ms;
+    return err == OK ? ERR_OUT_OF_RANGE : err;
+}
+
+enum err put_add(const struct step *step, struct version *before)
+{
+    char text[INTEGER_TEXT_MAX + 1];
+    size_t size = step->run->values.size;
+    enum err err = operation_read_value(step, step->op->key, before);
+    if (err == OK)
+        err = integer_add(before != NULL ? &before->value : NULL, step->op, text);
+    if (err == ERR_OUT_OF_RANGE && before != NULL)
+        return fail_out_of_range(step, before);
+    if (err != OK)
+        return err;
+    encoded_items_append(&step->run->values, slice_text(text));
+    err = operation_count_result(step, size);
+    if (err != OK)
+        return err;
+    bool takes_lease = before == NULL || (before->row.lease == 0 && step->op->ttl_ms != 0);
+    return takes_lease ? put_set(step, step->op->key, before, slice_text(text))
+                       : put(step, step->op->key, before, slice_text(text), before->row.lease);
+}
+
+enum err put_touch(const struct step *step, struct version *version)
+{
+    if (version == NULL)
+        return ERR_KEY_NOT_FOUND;
+    if (version->row.lease == 0 && step->op->lease != 0)
+        return put_set(step, step->op->key, version, NO_ROW);
+    work_spend(step->work, 2 * WORK_LOOKUP + 3 * WORK_ROW_MIN);
+    step->result->revision = version->row.at.revision;
+    step->result->create_revision = version->row.create_revision;
+    step->result->version = version->row.version;
+    enum err err = operation_report_time_left(step, version->row.lease);
+    return err == OK && step->result->own_lease == 0 ? ERR_BAD_REQUEST : err;
+}
+
+/* Makes sure that no old row of `key` is stored.  Call this before creating `key`.
+ *
+ * An old row can exist in a trial run, where a range delete only hides the keys from scans. */
+static enum err delete_if_hidden(const struct step *step, struct slice key)
+{
+    struct version hidden;
+    if (step->run->n_hidden == 0)
+        return OK;
+    enum err err = mvcc_find(&step->sm->mvcc, operation_view(step->run), key, &hidden, step->work);
+    if (err == OK)
+        delete_key(step, key, &hidden);
+    return err == ERR_KEY_NOT_FOUND ? OK : err;
+}
+
+/* Replaces the operation's result with a list that holds only the newly created `key`. */
+static enum err report_created_key(const struct step *step, struct slice key)
+{
+    struct program_run *run = step->run;
+    *step->result = (struct kv_result){ .type = step->op->type };
+    size_t before = run->values.size;
+    encoded_items_add(&run->values, &(struct kv_item){ .key = key,
+                                                       .revision = run->revision + 1,
+                                                       .create_revision = run->revision + 1,
+                                                       .version = 1,
+                                                       .lease = step->op->lease });
+    return operation_count_result(step, before);
+}
+
+enum err put_create(const struct step *step, struct slice key)
+{
+    enum err err = delete_if_hidden(step, key);
+    if (err == OK)
+        err = put_set(step, key, NULL, step->op->value);
+    return err == OK ? report_created_key(step, key) : err;
+}
