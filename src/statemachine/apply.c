@@ -19,6 +19,7 @@
 #include <statemachine/members.h>
 #include <statemachine/mvcc/clock_steps.h>
 #include <statemachine/mvcc/compaction.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/times.h>
 #include <statemachine/mvcc/updates.h>

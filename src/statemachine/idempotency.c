@@ -25,6 +25,7 @@
 #include <base/rb_tree.h>
 #include <base/slice.h>
 #include <raft/raft.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/work.h>
 #include <statemachine/statemachine.h>

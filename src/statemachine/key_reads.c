@@ -19,6 +19,7 @@
 #include <statemachine/mvcc/history.h>
 #include <statemachine/mvcc/mvcc.h>
 #include <statemachine/mvcc/ranges.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/times.h>
 #include <statemachine/mvcc/versions.h>

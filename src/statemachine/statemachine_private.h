@@ -18,7 +18,7 @@
 #include <base/slice.h>
 #include <raft/raft.h>
 #include <statemachine/mvcc/mvcc.h>
-#include <statemachine/mvcc/work.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_charges.h>
 #include <statemachine/statemachine_members.h>

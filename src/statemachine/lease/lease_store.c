@@ -30,6 +30,7 @@
 #include <statemachine/lease/own_leases.h>
 #include <statemachine/mvcc/mvcc.h>
 #include <statemachine/mvcc/ranges.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/rows.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/tombstones.h>

@@ -19,6 +19,7 @@
 #include <base/arithmetic.h>
 #include <base/limits.h>
 #include <base/slice.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/rows.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/tombstones.h>

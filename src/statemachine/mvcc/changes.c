@@ -7,6 +7,7 @@
 
 #include <base/arithmetic.h>
 #include <base/pattern.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/rows.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/versions.h>

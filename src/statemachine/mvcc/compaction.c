@@ -30,6 +30,7 @@
 #include <base/panic.h>
 #include <base/slice.h>
 #include <statemachine/mvcc/clock_steps.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/rows.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/times.h>

@@ -23,6 +23,7 @@
 #include <base/slice.h>
 #include <statemachine/mvcc/count_cache.h>
 #include <statemachine/mvcc/ranges.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/rows.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/versions.h>

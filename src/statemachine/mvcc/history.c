@@ -13,6 +13,7 @@
 #include <base/limits.h>
 #include <base/pattern.h>
 #include <base/slice.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/rows.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/times.h>

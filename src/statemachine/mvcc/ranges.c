@@ -19,6 +19,7 @@
 #include <base/panic.h>
 #include <base/pattern.h>
 #include <statemachine/mvcc/count_cache.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/rows.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/tombstones.h>

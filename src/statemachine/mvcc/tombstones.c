@@ -12,6 +12,7 @@
 #include <base/blob.h>
 #include <base/slice.h>
 #include <statemachine/mvcc/key_gaps.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/work.h>
 
 /* The jump over a gap costs one lookup, so a run of deleted keys is recorded as a gap only if

@@ -10,6 +10,7 @@
 
 #include <base/blob.h>
 #include <base/panic.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/work.h>
 #include <storage/state_store.h>
 

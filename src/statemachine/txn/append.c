@@ -3,8 +3,8 @@
 
 #include <base/limits.h>
 #include <base/slice.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/versions.h>
-#include <statemachine/mvcc/work.h>
 #include <statemachine/statemachine_reads.h>
 #include <statemachine/txn/put.h>
 #include <wire/command/command_program.h>

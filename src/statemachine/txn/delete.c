@@ -5,6 +5,7 @@
 #include <statemachine/lease/lease_store.h>
 #include <statemachine/mvcc/mvcc.h>
 #include <statemachine/mvcc/ranges.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/updates.h>
 #include <statemachine/mvcc/versions.h>
@@ -15,12 +16,6 @@
 #include <wire/command/command_program.h>
 #include <wire/kv.h>
 #include <wire/log_record.h>
-
-enum {
-    /* How many iterations of delete_simulate_range's loop over the operations take about 50 ns,
-     * which is one unit of the time budget (work.h). */
-    OPS_PER_WORK_UNIT = 2,
-};
 
 static bool is_lease_expiry(const struct command *command)
 {
@@ -89,7 +84,7 @@ enum err delete_simulate_range(const struct step *step)
 {
     struct program_run *run = step->run;
     size_t at = 0;
-    uint64_t search_work = step->command->n / OPS_PER_WORK_UNIT;
+    uint64_t search_work = step->command->n / WORK_SEARCH_OPS;
     enum err err = operation_count_read(step, search_work);
     work_spend(step->work, search_work);
     uint32_t this_op_index = run->next;
@@ -137,7 +132,6 @@ enum err delete_lease_keys(const struct step *step, uint64_t lease)
  * Despite its name, that limit bounds the processor time of large deletes as well as of reads. */
 static enum err count_deletes(const struct step *step, uint64_t n)
 {
-    enum { WORK_DELETE = 4 * WORK_LOOKUP };
     /* The lowest cost class, NOT_EXPENSIVE, has a read limit so small that merely finding about
      * 1,000 keys uses it up.  Deleting so few keys is fast, so count nothing extra. */
     return step->run->cost == NOT_EXPENSIVE ? OK : operation_count_read(step, WORK_DELETE * n);

@@ -4,8 +4,8 @@
 
 #include <base/limits.h>
 #include <base/panic.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/versions.h>
-#include <statemachine/mvcc/work.h>
 #include <statemachine/txn/append.h>
 #include <statemachine/txn/delete.h>
 #include <statemachine/txn/get.h>

@@ -2,6 +2,7 @@
 #include <statemachine/txn/get.h>
 
 #include <base/pattern.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/versions.h>
 #include <statemachine/mvcc/work.h>
 #include <statemachine/statemachine_private.h>

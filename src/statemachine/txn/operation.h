@@ -21,7 +21,7 @@
 #include <base/err.h>
 #include <base/pattern.h>
 #include <base/slice.h>
-#include <statemachine/mvcc/work.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/statemachine_reads.h>
 #include <statemachine/txn/program.h>
 #include <wire/command/command_program.h>

@@ -8,8 +8,8 @@
 #include <statemachine/mvcc/claim_cache.h>
 #include <statemachine/mvcc/mvcc.h>
 #include <statemachine/mvcc/ranges.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/versions.h>
-#include <statemachine/mvcc/work.h>
 #include <statemachine/statemachine_private.h>
 #include <statemachine/statemachine_reads.h>
 #include <statemachine/txn/delete.h>

@@ -14,9 +14,9 @@
 #include <base/blob.h>
 #include <statemachine/lease/lease_store.h>
 #include <statemachine/mvcc/mvcc.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/updates.h>
 #include <statemachine/mvcc/versions.h>
-#include <statemachine/mvcc/work.h>
 #include <statemachine/txn/delete.h>
 #include <statemachine/txn/dispatch.h>
 #include <statemachine/txn/operation.h>

@@ -3,6 +3,7 @@
 
 #include <statemachine/charges.h>
 #include <statemachine/lease/lease_store.h>
+#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/rows.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/updates.h>
@@ -15,12 +16,6 @@
 #include <wire/command/command_program.h>
 #include <wire/command/command_result.h>
 #include <wire/kv.h>
-
-enum {
-    /* A put with `keep_value` copies the key's stored value into the new version of the key.
-     * Copying this many bytes, and later writing them to disk, costs one unit of work. */
-    WORK_COPY_BYTES = 16,
-};
 
 static enum err put(const struct step *step, struct slice key, const struct version *before,
                     struct slice value, uint64_t lease)
@@ -56,22 +51,17 @@ static enum err put(const struct step *step, struct slice key, const struct vers
  * client. */
 static bool lease_is_authorized(const struct step *step)
 {
-    /* Search only this many earlier operations, so that a long transaction does not take quadratic
-     * time.
-     *
-     * All nodes must use the same number.  If the search finds nothing, the lease's keys are read
-     * again, which counts against the transaction's read limit.  With different numbers, a
-     * transaction could thus fail on one node and succeed on another. */
-    enum { SEARCHED = 1024 };
+    /* The search is limited, so that a long transaction does not take quadratic time. */
     const struct program_run *run = step->run;
-    uint32_t first = run->next > SEARCHED ? run->next - SEARCHED : 0;
+    uint32_t first =
+        run->next > AUTHORIZED_LEASE_SEARCH_OPS ? run->next - AUTHORIZED_LEASE_SEARCH_OPS : 0;
     for (uint32_t i = run->next; i-- > first;) {
         const struct kv_result *result = &run->outcome.results[i];
         if (step->command->ops[i].lease == step->op->lease &&
             (result->type == KV_SET || result->type == KV_APPEND || result->created))
             return true;
     }
-    work_spend(step->work, first > 0 ? SEARCHED / WORK_LOOKUP : 0);
+    work_spend(step->work, first > 0 ? AUTHORIZED_LEASE_SEARCH_OPS / WORK_LOOKUP : 0);
     return false;
 }
 
