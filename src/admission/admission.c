@@ -15,7 +15,7 @@
 #include <base/arithmetic.h>
 #include <base/budget.h>
 #include <base/limits.h>
-#include <base/random.h>
+#include <base/os/random.h>
 
 #include <arpa/inet.h>
 #include <sha256.h>

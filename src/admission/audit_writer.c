@@ -6,13 +6,13 @@
 #include <admission/audit_writer.h>
 
 #include <base/blob.h>
-#include <base/clock.h>
-#include <base/descriptors.h>
-#include <base/file_user.h>
 #include <base/job_queue.h>
 #include <base/log.h>
+#include <base/os/clock.h>
+#include <base/os/descriptors.h>
+#include <base/os/file_user.h>
+#include <base/os/thread.h>
 #include <base/panic.h>
-#include <base/thread.h>
 
 #include <errno.h>
 #include <fcntl.h>

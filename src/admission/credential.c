@@ -13,9 +13,9 @@
 #include <base/encoding/base64.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/os/random.h>
+#include <base/os/secret_file.h>
 #include <base/panic.h>
-#include <base/random.h>
-#include <base/secret_file.h>
 
 #include <ctype.h>
 #include <inttypes.h>

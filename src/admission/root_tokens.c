@@ -8,9 +8,9 @@
 
 #include <admission/credential.h>
 #include <base/blob.h>
-#include <base/file_user.h>
 #include <base/log.h>
-#include <base/secret_file.h>
+#include <base/os/file_user.h>
+#include <base/os/secret_file.h>
 #include <base/slice.h>
 
 #include <pthread.h>

@@ -16,8 +16,8 @@
 
 #include <admission/admission.h>
 #include <auth/auth.h>
+#include <base/os/random.h>
 #include <base/panic.h>
-#include <base/random.h>
 
 #include <openssl/err.h>
 #include <openssl/evp.h>

@@ -11,7 +11,7 @@
 #include <base/blob.h>
 #include <base/budget.h>
 #include <base/limits.h>
-#include <base/memory_limit.h>
+#include <base/os/memory_limit.h>
 #include <base/overload.h>
 #include <http/http.h>
 #include <node/op.h>

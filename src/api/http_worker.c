@@ -10,10 +10,10 @@
 #include <api/routes.h>
 #include <auth/auth.h>
 #include <base/blob.h>
+#include <base/os/tcp.h>
+#include <base/os/thread.h>
 #include <base/panic.h>
 #include <base/slice.h>
-#include <base/tcp.h>
-#include <base/thread.h>
 #include <http/grpc.h>
 #include <node/op.h>
 

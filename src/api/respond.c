@@ -15,9 +15,9 @@
 #include <base/histogram.h>
 #include <base/limits.h>
 #include <base/log.h>
-#include <base/memory_limit.h>
+#include <base/os/memory_limit.h>
+#include <base/os/shortage.h>
 #include <base/panic.h>
-#include <base/shortage.h>
 #include <node/obstacle.h>
 #include <node/op.h>
 #include <raft/raft.h>

@@ -4,10 +4,10 @@
 #include <backup/backup_checksums.h>
 
 #include <base/blob.h>
-#include <base/descriptors.h>
 #include <base/encoding/hex.h>
+#include <base/os/descriptors.h>
+#include <base/os/secret_file.h>
 #include <base/panic.h>
-#include <base/secret_file.h>
 #include <base/slice.h>
 
 #include <errno.h>

@@ -6,12 +6,12 @@
 
 #include <backup/backup_checksums.h>
 #include <backup/backup_label.h>
-#include <base/clock.h>
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
+#include <base/os/clock.h>
+#include <base/os/thread.h>
 #include <base/panic.h>
 #include <base/slice.h>
-#include <base/thread.h>
 #include <statemachine/statemachine_checks.h>
 #include <statemachine/statemachine_reads.h>
 #include <storage/lmdb_version_check.h>

@@ -1,8 +1,8 @@
 /* backup_segment.c - encodes and reads the header of a segment. */
 #include <backup/backup_segment.h>
 
-#include <base/descriptors.h>
-#include <base/file_user.h>
+#include <base/os/descriptors.h>
+#include <base/os/file_user.h>
 #include <base/slice.h>
 #include <wire/checksum.h>
 #include <wire/formats.h>

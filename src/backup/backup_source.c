@@ -11,9 +11,9 @@
 #include <backup/run_reader.h>
 #include <backup/source_message.h>
 #include <base/arithmetic.h>
-#include <base/clock.h>
 #include <base/encoding/text.h>
 #include <base/error_text.h>
+#include <base/os/clock.h>
 #include <base/slice.h>
 #include <wire/entry_block.h>
 #include <wire/log_record.h>

@@ -1,8 +1,8 @@
 /* backup_writer.c - encodes the rows of a state, and inserts the label's rows among them. */
 #include <backup/backup_writer.h>
 
-#include <base/descriptors.h>
 #include <base/error_text.h>
+#include <base/os/descriptors.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <statemachine/statemachine.h>

@@ -6,11 +6,11 @@
 #include <backup/export_format.h>
 
 #include <base/blob.h>
-#include <base/descriptors.h>
 #include <base/encoding/base64.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
+#include <base/os/descriptors.h>
 
 #include <cjson/cJSON.h>
 #include <errno.h>

@@ -3,7 +3,7 @@
 
 #include <backup/backup_segment.h>
 #include <base/blob.h>
-#include <base/descriptors.h>
+#include <base/os/descriptors.h>
 #include <base/slice.h>
 
 #include <errno.h>

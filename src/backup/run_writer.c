@@ -13,10 +13,10 @@
 #include <backup/run_reader.h>
 #include <base/arithmetic.h>
 #include <base/blob.h>
-#include <base/descriptors.h>
 #include <base/error_text.h>
-#include <base/random.h>
-#include <base/secret_file.h>
+#include <base/os/descriptors.h>
+#include <base/os/random.h>
+#include <base/os/secret_file.h>
 #include <base/slice.h>
 #include <wire/log_record.h>
 

@@ -12,14 +12,14 @@
 #include <base/log.h>
 
 #include <base/arithmetic.h>
-#include <base/clock.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/job_queue.h>
 #include <base/log_json.h>
+#include <base/os/clock.h>
+#include <base/os/thread.h>
 #include <base/panic.h>
 #include <base/slice.h>
-#include <base/thread.h>
 
 #include <errno.h>
 #include <inttypes.h>

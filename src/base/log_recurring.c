@@ -5,8 +5,8 @@
  *
  * While the problem lasts, its warning is repeated about once a minute.  When the warning has not
  * appeared for two minutes, this file logs that the problem has ended. */
-#include <base/clock.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 
 #include <inttypes.h>
 #include <stdatomic.h>

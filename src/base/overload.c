@@ -2,8 +2,8 @@
  * operator gets for each limit.  The counters are atomic, so recording a refusal takes no lock. */
 #include <base/overload.h>
 
-#include <base/clock.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 
 #include <inttypes.h>
 #include <stdatomic.h>

@@ -1,8 +1,8 @@
 /* progress_report.c - formats a task's progress for /status, the log and the terminal. */
 #include <base/progress_report.h>
 
-#include <base/clock.h>
 #include <base/encoding/text.h>
+#include <base/os/clock.h>
 
 #include <inttypes.h>
 #include <stdio.h>

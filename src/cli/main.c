@@ -5,9 +5,9 @@
 #include <base/config/command_line.h>
 #include <base/config/flags.h>
 #include <base/config/values.h>
-#include <base/descriptors.h>
 #include <base/log.h>
-#include <base/mapped_files.h>
+#include <base/os/descriptors.h>
+#include <base/os/mapped_files.h>
 #include <cli/commands.h>
 #include <cli/demo/demo.h>
 #include <cli/session/client_flags.h>

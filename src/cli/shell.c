@@ -3,7 +3,7 @@
  * read from standard input as a script. */
 #include <base/config/command_line.h>
 #include <base/error_text.h>
-#include <base/secret_file.h>
+#include <base/os/secret_file.h>
 #include <cli/commands.h>
 #include <cli/session/output.h>
 #include <cli/session/session.h>

@@ -15,7 +15,7 @@
 #include <client/fork.h>
 
 #include <base/arithmetic.h>
-#include <base/tcp.h>
+#include <base/os/tcp.h>
 #include <client/buffer.h>
 #include <client/clock.h>
 #include <client/curl_handles.h>

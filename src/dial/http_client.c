@@ -13,10 +13,10 @@
  * response body must have a Content-Length. */
 #include <dial/http_client.h>
 
-#include <base/address.h>
 #include <base/error_text.h>
+#include <base/os/address.h>
+#include <base/os/tcp.h>
 #include <base/panic.h>
-#include <base/tcp.h>
 #include <dial/dial.h>
 #include <http/http.h>
 #include <tls/tls.h>

@@ -6,8 +6,8 @@
 #include <dial/name_lookup.h>
 
 #include <base/blob.h>
+#include <base/os/thread.h>
 #include <base/panic.h>
-#include <base/thread.h>
 #include <http/http.h>
 
 #include <event2/event.h>

@@ -11,9 +11,9 @@
 #include <base/blob.h>
 #include <base/budget.h>
 #include <base/log.h>
+#include <base/os/tcp.h>
 #include <base/overload.h>
 #include <base/panic.h>
-#include <base/tcp.h>
 #include <http/evhttp_internals.h>
 #include <http/http.h>
 #include <http/stranger_queue.h>

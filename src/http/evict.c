@@ -10,7 +10,7 @@
 #include <http/evict.h>
 
 #include <base/budget.h>
-#include <base/memory_limit.h>
+#include <base/os/memory_limit.h>
 #include <base/overload.h>
 #include <http/connection.h>
 #include <http/http.h>

@@ -4,9 +4,9 @@
  * block on DNS, so these functions are called at start-up, never while serving. */
 #include <http/listen.h>
 
-#include <base/address.h>
+#include <base/os/address.h>
+#include <base/os/tcp.h>
 #include <base/panic.h>
-#include <base/tcp.h>
 #include <http/http.h>
 
 #include <errno.h>

@@ -2,7 +2,7 @@
  * iteration. */
 #include <http/stranger_queue.h>
 
-#include <base/clock.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 #include <http/http.h>
 

@@ -8,8 +8,8 @@
  * last tick, instead of reading the clock. */
 #include <http/timeouts.h>
 
-#include <base/clock.h>
-#include <base/tcp.h>
+#include <base/os/clock.h>
+#include <base/os/tcp.h>
 #include <http/connection.h>
 #include <http/evict.h>
 #include <http/http.h>

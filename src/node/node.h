@@ -18,8 +18,8 @@
 #include <base/error_text.h>
 #include <base/histogram.h>
 #include <base/limits.h>
+#include <base/os/shortage.h>
 #include <base/progress_report.h>
-#include <base/shortage.h>
 #include <node/obstacle.h>
 #include <node/op.h>
 #include <peer/peer.h>

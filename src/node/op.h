@@ -28,7 +28,7 @@
 #include <base/blob.h>
 #include <base/config/when.h>
 #include <base/err.h>
-#include <base/shortage.h>
+#include <base/os/shortage.h>
 #include <base/slice.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine_leases.h>

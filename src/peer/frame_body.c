@@ -5,9 +5,9 @@
  * the envelope and passes the frames to the node. */
 #include <peer/frame_body.h>
 
-#include <base/clock.h>
 #include <base/err.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <tls/tls.h>

@@ -11,15 +11,15 @@
  * inbound.h, "Calling back", describes what happens if only one of two nodes can connect. */
 #include <peer/inbound.h>
 
-#include <base/address.h>
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
+#include <base/os/address.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <dial/http_client.h>

@@ -19,10 +19,10 @@
  * as soon as it can connect again, also without losing frames. */
 #include <peer/outbound_link.h>
 
-#include <base/clock.h>
 #include <base/log.h>
+#include <base/os/clock.h>
+#include <base/os/random.h>
 #include <base/panic.h>
-#include <base/random.h>
 #include <base/slice.h>
 #include <peer/attestation.h>
 #include <peer/greeting.h>

@@ -2,9 +2,9 @@
  * its data directory, and thus as the same member. */
 #include <peer/own_attestation.h>
 
-#include <base/clock.h>
 #include <base/log.h>
-#include <base/random.h>
+#include <base/os/clock.h>
+#include <base/os/random.h>
 
 #include <inttypes.h>
 

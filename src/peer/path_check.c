@@ -6,8 +6,8 @@
  * arrive. */
 #include <peer/path_check.h>
 
-#include <base/clock.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 #include <base/slice.h>
 #include <peer/frame_body.h>
 

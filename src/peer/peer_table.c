@@ -1,10 +1,10 @@
 /* peer_table.c - adds, finds and removes peers. */
 #include <peer/peer_table.h>
 
-#include <base/address.h>
 #include <base/blob.h>
 #include <base/error_text.h>
 #include <base/log.h>
+#include <base/os/address.h>
 #include <base/panic.h>
 #include <dial/http_client.h>
 

@@ -2,7 +2,7 @@
  * start_hold.h explains why it waits. */
 #include <peer/start_hold.h>
 
-#include <base/clock.h>
+#include <base/os/clock.h>
 #include <dial/http_client.h>
 #include <peer/outbound_link.h>
 #include <peer/peer.h>

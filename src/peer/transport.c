@@ -7,12 +7,12 @@
 #include <peer/transport.h>
 
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/err.h>
 #include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
-#include <base/memory_limit.h>
+#include <base/os/clock.h>
+#include <base/os/memory_limit.h>
 #include <base/panic.h>
 #include <http/http.h>
 #include <peer/frame_body.h>

@@ -9,10 +9,10 @@
 #include <server/cluster_log.h>
 
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 #include <base/slice.h>
 #include <node/node.h>
 #include <node/obstacle.h>

@@ -7,9 +7,9 @@
  * its current Raft address, it waits for an unavailable address instead of failing. */
 #include <server/listen_check.h>
 
-#include <base/address.h>
 #include <base/config/values.h>
 #include <base/log.h>
+#include <base/os/address.h>
 #include <http/http.h>
 #include <server/options/options.h>
 #include <server/process.h>

@@ -30,7 +30,7 @@
  * node_run, the peers run out of data that they may send, and libevent gets to the clients. */
 #include <server/loop.h>
 
-#include <base/clock.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 
 #include <errno.h>

@@ -8,8 +8,8 @@
 
 #include <admission/admission.h>
 #include <api/api.h>
-#include <base/descriptors.h>
 #include <base/limits.h>
+#include <base/os/descriptors.h>
 #include <node/node.h>
 #include <node/op.h>
 #include <peer/peer.h>

@@ -4,15 +4,15 @@
 #include <server/stand_in.h>
 
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/encoding/json.h>
 #include <base/err.h>
 #include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
+#include <base/os/clock.h>
+#include <base/os/thread.h>
 #include <base/panic.h>
 #include <base/slice.h>
-#include <base/thread.h>
 #include <http/http.h>
 #include <server/supervisor.h>
 

@@ -5,7 +5,7 @@
  * hangs. */
 #include <server/supervisor.h>
 
-#include <base/clock.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 
 #include <inttypes.h>

@@ -4,12 +4,12 @@
  * clients' tokens to the network. */
 #include <server/tls_files.h>
 
-#include <base/address.h>
-#include <base/clock.h>
 #include <base/config/values.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
 #include <base/log.h>
+#include <base/os/address.h>
+#include <base/os/clock.h>
 #include <server/options/options.h>
 #include <server/process.h>
 #include <tls/tls.h>

@@ -3,7 +3,7 @@
 #include <storage/files.h>
 
 #include <base/arithmetic.h>
-#include <base/thread.h>
+#include <base/os/thread.h>
 #include <storage/crash_point.h>
 #include <storage/disk_size.h>
 #include <storage/lmdb/lmdb_env.h>

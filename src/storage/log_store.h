@@ -9,7 +9,7 @@
 #include <base/blob.h>
 #include <base/err.h>
 #include <base/job_queue.h>
-#include <base/shortage.h>
+#include <base/os/shortage.h>
 #include <base/slice.h>
 #include <raft/raft.h>
 #include <storage/meta_table.h>

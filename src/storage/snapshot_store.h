@@ -20,7 +20,7 @@
 #include <base/blob.h>
 #include <base/err.h>
 #include <base/job_queue.h>
-#include <base/shortage.h>
+#include <base/os/shortage.h>
 #include <wire/snapshot_info.h>
 
 struct state_checks;

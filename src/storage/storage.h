@@ -14,7 +14,7 @@
 #ifndef STORAGE_STORAGE_H
 #define STORAGE_STORAGE_H
 
-#include <base/shortage.h>
+#include <base/os/shortage.h>
 
 #include <stdbool.h>
 #include <stdint.h>

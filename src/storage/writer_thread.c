@@ -7,8 +7,8 @@
 #include <storage/writer_thread.h>
 
 #include <base/blob.h>
+#include <base/os/thread.h>
 #include <base/panic.h>
-#include <base/thread.h>
 
 #include <stddef.h>
 #include <stdlib.h>

@@ -6,8 +6,8 @@
 #include <tls/certificates.h>
 
 #include <base/blob.h>
-#include <base/file_user.h>
-#include <base/secret_file.h>
+#include <base/os/file_user.h>
+#include <base/os/secret_file.h>
 #include <tls/context.h>
 
 #include <openssl/err.h>

@@ -8,8 +8,8 @@
 #include <tls/cluster_key.h>
 
 #include <base/encoding/base64.h>
+#include <base/os/secret_file.h>
 #include <base/panic.h>
-#include <base/secret_file.h>
 #include <base/slice.h>
 #include <tls/context.h>
 

@@ -7,7 +7,7 @@
 #include <tls/tls.h>
 
 #include <base/blob.h>
-#include <base/file_user.h>
+#include <base/os/file_user.h>
 #include <tls/certificates.h>
 #include <tls/cluster_key.h>
 #include <tls/context.h>

@@ -6,7 +6,7 @@
 #include <base/config/command_line.h>
 #include <base/config/settings.h>
 #include <base/error_text.h>
-#include <base/secret_file.h>
+#include <base/os/secret_file.h>
 
 #include <poll.h>
 #include <stdio.h>

@@ -6,8 +6,8 @@
 #include <base/config/flags.h>
 #include <base/encoding/base64.h>
 #include <base/error_text.h>
-#include <base/random.h>
-#include <base/secret_file.h>
+#include <base/os/random.h>
+#include <base/os/secret_file.h>
 #include <base/slice.h>
 #include <tools/tools.h>
 

@@ -4,8 +4,8 @@
 #include <tools/readonly_walk.h>
 
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/limits.h>
+#include <base/os/clock.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_reads.h>
 

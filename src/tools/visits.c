@@ -1,9 +1,9 @@
 /* visits.c - asks the endpoints and the members for their status, and checks who has answered. */
 #include <tools/visits.h>
 
-#include <base/address.h>
-#include <base/clock.h>
 #include <base/encoding/json_tree.h>
+#include <base/os/address.h>
+#include <base/os/clock.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

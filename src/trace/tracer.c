@@ -2,17 +2,17 @@
  * spans wait in a queue.  The tracer's thread sends them once a second, or earlier if the queue is
  * half full. */
 
-#include <base/address.h>
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/encoding/hex.h>
 #include <base/encoding/json.h>
 #include <base/job_queue.h>
 #include <base/log.h>
+#include <base/os/address.h>
+#include <base/os/clock.h>
+#include <base/os/random.h>
+#include <base/os/thread.h>
 #include <base/panic.h>
-#include <base/random.h>
 #include <base/slice.h>
-#include <base/thread.h>
 #include <trace/trace.h>
 
 #include <curl/curl.h>

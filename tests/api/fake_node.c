@@ -1,7 +1,7 @@
 /* fake_node.c - the functions of node.h, scripted. */
 #include "fake_node.h"
 
-#include <base/clock.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 #include <statemachine/statemachine_auth.h>
 

@@ -3,8 +3,8 @@
 #include "tests/support/secure_socket.h"
 #include "tests/support/test.h"
 
-#include <base/clock.h>
 #include <base/error_text.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 #include <http/http.h>
 

@@ -2,8 +2,8 @@
  */
 #include "tests/support/test.h"
 
-#include <base/clock.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 #include <base/overload.h>
 
 #include <stdio.h>

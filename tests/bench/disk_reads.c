@@ -3,8 +3,8 @@
  *   disk_reads FILE SECONDS READERS
  *
  * Each reader prints one line: p50_us=... p99_us=... rate=... */
-#include <base/clock.h>
 #include <base/histogram.h>
+#include <base/os/clock.h>
 
 #include <fcntl.h>
 #include <stdio.h>

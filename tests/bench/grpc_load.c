@@ -12,8 +12,8 @@
  *
  * Prints one line like load.lua.  A call counts as refused if it has a status other than 0, or if
  * its response is too short to hold the values.  SIGTERM ends the run early. */
-#include <base/clock.h>
 #include <base/histogram.h>
+#include <base/os/clock.h>
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -5,8 +5,8 @@
 #include "http_fixture.h"
 #include "tests/support/test.h"
 
-#include <base/address.h>
 #include <base/error_text.h>
+#include <base/os/address.h>
 
 #include <event2/event.h>
 #include <stdio.h>

@@ -3,8 +3,8 @@
 #include "tests/support/secure_socket.h"
 #include "tests/support/test.h"
 
-#include <base/clock.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 #include <http/connection.h>
 #include <http/http2/h2.h>
 #include <http/server_state.h>

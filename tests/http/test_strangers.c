@@ -3,9 +3,9 @@
 #include "tests/support/net_tool.h"
 #include "tests/support/test.h"
 
-#include <base/clock.h>
 #include <base/error_text.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 #include <http/http.h>
 #include <http/stranger_queue.h>
 

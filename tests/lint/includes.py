@@ -9,7 +9,7 @@ Each layer's file `.may_include` narrows the rule down:
     src/storage          the headers in this folder, but not those in its subfolders
     src/wire/...         the headers in this folder and in its subfolders
     below node.h op.h    of the headers at the top of the layer, its subfolders may include only these
-    not base/clock.h     except for these
+    not base/os/clock.h  except for these
     lmdb.h event2/*      these headers
     libc                 the C library and POSIX;  libc-pure: what does no I/O and allocates nothing
 

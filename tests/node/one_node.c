@@ -1,8 +1,8 @@
 /* one_node.c - the options of a cluster of one node, and its connection to the real clock. */
 #include "one_node.h"
 
-#include <base/clock.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 
 static void configure(struct node_config *config)
 {

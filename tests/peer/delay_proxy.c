@@ -2,7 +2,7 @@
  * reads. */
 #include "delay_proxy.h"
 
-#include <base/clock.h>
+#include <base/os/clock.h>
 
 #include <bsd/sys/queue.h>
 #include <check.h>

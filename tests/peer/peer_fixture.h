@@ -5,8 +5,8 @@
 
 #include "tests/support/net_tool.h"
 
-#include <base/clock.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 #include <http/http.h>
 #include <peer/peer.h>
 

@@ -3,8 +3,8 @@
 #include "harness.h"
 #include "tests/support/test.h"
 
-#include <base/clock.h>
 #include <base/error_text.h>
+#include <base/os/clock.h>
 #include <storage/lmdb_stores.h>
 #include <storage/memory_stores.h>
 #include <storage/snapshot/snapshot_file.h>

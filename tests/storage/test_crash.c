@@ -5,8 +5,8 @@
 #include "tests/support/test.h"
 #include "workload.h"
 
-#include <base/clock.h>
 #include <base/error_text.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 #include <storage/lmdb_stores.h>
 

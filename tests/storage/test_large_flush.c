@@ -6,7 +6,7 @@
 #include "harness.h"
 #include "tests/support/test.h"
 
-#include <base/clock.h>
+#include <base/os/clock.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,10 +3,10 @@
 #include "tests/support/test.h"
 #include "tests/tls/certificates.h"
 
-#include <base/clock.h>
 #include <base/config/values.h>
 #include <base/error_text.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 #include <http/http.h>
 #include <tls/tls.h>
 

@@ -18,9 +18,9 @@
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/limits.h>
+#include <base/os/shortage.h>
 #include <base/overload.h>
 #include <base/progress_report.h>
-#include <base/shortage.h>
 #include <base/slice.h>
 #include <node/node.h>
 #include <node/obstacle.h>

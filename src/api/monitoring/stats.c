@@ -9,7 +9,7 @@
 #include <base/encoding/json.h>
 #include <base/histogram.h>
 #include <base/limits.h>
-#include <base/memory_limit.h>
+#include <base/os/memory_limit.h>
 #include <node/node.h>
 #include <raft/raft.h>
 

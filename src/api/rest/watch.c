@@ -17,7 +17,7 @@
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/limits.h>
-#include <base/memory_limit.h>
+#include <base/os/memory_limit.h>
 #include <base/pattern.h>
 #include <base/slice.h>
 #include <http/http.h>

@@ -10,7 +10,7 @@
 #include <base/blob.h>
 #include <base/job_queue.h>
 #include <base/limits.h>
-#include <base/thread.h>
+#include <base/os/thread.h>
 #include <node/fair_queue.h>
 #include <node/op.h>
 

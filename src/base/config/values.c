@@ -2,8 +2,8 @@
  * All options use these parsers, so they share one syntax and one set of error messages. */
 #include <base/config/values.h>
 
-#include <base/address.h>
 #include <base/encoding/text.h>
+#include <base/os/address.h>
 #include <base/slice.h>
 
 #include <ctype.h>

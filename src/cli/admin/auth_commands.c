@@ -6,7 +6,7 @@
 #include <base/config/command_line.h>
 #include <base/encoding/json_tree.h>
 #include <base/limits.h>
-#include <base/secret_file.h>
+#include <base/os/secret_file.h>
 #include <base/slice.h>
 #include <cli/commands.h>
 #include <cli/session/client_flags.h>

@@ -6,8 +6,8 @@
 #include <base/encoding/json.h>
 #include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
+#include <base/os/thread.h>
 #include <base/progress_report.h>
-#include <base/thread.h>
 #include <cli/admin/status_commands.h>
 #include <cli/commands.h>
 #include <cli/session/output.h>

@@ -18,10 +18,10 @@
 #include <backup/backup_segment.h>
 #include <backup/run_writer.h>
 #include <base/arithmetic.h>
-#include <base/clock.h>
 #include <base/config/command_line.h>
 #include <base/error_text.h>
-#include <base/shortage.h>
+#include <base/os/clock.h>
+#include <base/os/shortage.h>
 #include <cli/backup/backup_endpoints.h>
 #include <cli/backup/backup_fetch.h>
 #include <cli/backup/backup_job.h>

@@ -7,9 +7,9 @@
 #include <backup/backup_retention.h>
 #include <backup/backup_source.h>
 #include <base/config/command_line.h>
-#include <base/descriptors.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
+#include <base/os/descriptors.h>
 #include <cli/backup/backup_endpoints.h>
 #include <cli/session/interrupt.h>
 #include <holdfast/client.h>

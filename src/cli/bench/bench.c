@@ -4,12 +4,12 @@
  * deletes the keys that it wrote.  After an interrupt, the command still prints the result so far
  * and deletes the keys.  A second interrupt ends the process at once. */
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
 #include <base/histogram.h>
 #include <base/limits.h>
-#include <base/random.h>
+#include <base/os/clock.h>
+#include <base/os/random.h>
 #include <base/slice.h>
 #include <cli/bench/bench.h>
 #include <cli/bench/bench_load.h>

@@ -8,11 +8,11 @@
 
 #include <base/arithmetic.h>
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/config/command_line.h>
-#include <base/descriptors.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
+#include <base/os/clock.h>
+#include <base/os/descriptors.h>
 #include <base/slice.h>
 #include <tools/connect.h>
 

@@ -3,10 +3,10 @@
  * and writes its log messages to NAME.log in the demo's directory. */
 #include <cli/demo/demo_cluster.h>
 
-#include <base/clock.h>
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
-#include <base/shortage.h>
+#include <base/os/clock.h>
+#include <base/os/shortage.h>
 #include <cli/demo/demo_network.h>
 #include <storage/datadir/directory_remove.h>
 

@@ -7,7 +7,7 @@
 #include <cli/demo/demo_network.h>
 
 #include <base/blob.h>
-#include <base/thread.h>
+#include <base/os/thread.h>
 #include <cli/demo/demo_cluster.h>
 #include <cli/demo/playground.h>
 

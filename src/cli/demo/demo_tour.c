@@ -2,7 +2,7 @@
  * fails if any data is lost. */
 #include <cli/demo/demo_tour.h>
 
-#include <base/clock.h>
+#include <base/os/clock.h>
 #include <cli/demo/demo_cluster.h>
 #include <holdfast/client.h>
 

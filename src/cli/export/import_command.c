@@ -6,9 +6,9 @@
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
+#include <base/os/shortage.h>
 #include <base/panic.h>
 #include <base/progress_report.h>
-#include <base/shortage.h>
 #include <base/slice.h>
 #include <cli/commands.h>
 #include <cli/export/import_batches.h>

@@ -8,11 +8,11 @@
  *
  * Without a command, the process prints the fencing token and holds the lock until a signal
  * arrives. */
-#include <base/clock.h>
 #include <base/config/command_line.h>
-#include <base/descriptors.h>
 #include <base/encoding/json_tree.h>
 #include <base/limits.h>
+#include <base/os/clock.h>
+#include <base/os/descriptors.h>
 #include <cli/commands.h>
 #include <cli/keys/kv_commands.h>
 #include <cli/session/client_flags.h>

@@ -4,7 +4,7 @@
 #include <cli/session/closed_pipe.h>
 
 #include <base/config/command_line.h>
-#include <base/thread.h>
+#include <base/os/thread.h>
 
 #include <errno.h>
 #include <poll.h>

@@ -8,8 +8,8 @@
 
 #include <base/blob.h>
 #include <base/budget.h>
-#include <base/clock.h>
 #include <base/limits.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 #include <http/connection.h>
 #include <http/http.h>

@@ -9,7 +9,7 @@
 #include <base/blob.h>
 #include <base/err.h>
 #include <base/histogram.h>
-#include <base/memory_limit.h>
+#include <base/os/memory_limit.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <node/shared/moving_average.h>

@@ -15,9 +15,9 @@
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/log.h>
+#include <base/os/shortage.h>
 #include <base/panic.h>
 #include <base/progress_report.h>
-#include <base/shortage.h>
 #include <node/apply/apply_log.h>
 #include <node/log/log_writer.h>
 #include <node/op_list.h>

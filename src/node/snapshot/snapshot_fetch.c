@@ -29,9 +29,9 @@
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/log.h>
+#include <base/os/shortage.h>
 #include <base/panic.h>
 #include <base/progress_report.h>
-#include <base/shortage.h>
 #include <base/slice.h>
 #include <node/health/member_health.h>
 #include <node/log/term_history.h>

@@ -8,7 +8,7 @@
 #include <base/arithmetic.h>
 #include <base/err.h>
 #include <base/log.h>
-#include <base/shortage.h>
+#include <base/os/shortage.h>
 #include <node/space/space_budget.h>
 #include <node/space/space_measure.h>
 #include <raft/raft.h>

@@ -5,13 +5,13 @@
  * private event loop while they wait. */
 #include <server/bootstrap/ask_member.h>
 
-#include <base/address.h>
 #include <base/blob.h>
 #include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
 #include <base/log.h>
+#include <base/os/address.h>
+#include <base/os/random.h>
 #include <base/panic.h>
-#include <base/random.h>
 #include <peer/peer.h>
 #include <server/tls_files.h>
 #include <tls/tls.h>

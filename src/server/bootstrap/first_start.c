@@ -13,9 +13,9 @@
 #include <base/config/values.h>
 #include <base/limits.h>
 #include <base/log.h>
-#include <base/memory_limit.h>
+#include <base/os/memory_limit.h>
+#include <base/os/random.h>
 #include <base/panic.h>
-#include <base/random.h>
 #include <base/slice.h>
 #include <raft/raft.h>
 #include <server/bootstrap/join.h>

@@ -12,14 +12,14 @@
 #include <server/bootstrap/join.h>
 
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/config/values.h>
 #include <base/encoding/json.h>
 #include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
 #include <base/log.h>
-#include <base/random.h>
+#include <base/os/clock.h>
+#include <base/os/random.h>
 #include <base/slice.h>
 #include <dial/http_client.h>
 #include <node/node.h>

@@ -11,8 +11,8 @@
 #include <server/directory/damage.h>
 
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 #include <server/directory/directory_advice.h>
 #include <server/process.h>

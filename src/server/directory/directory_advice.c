@@ -6,9 +6,9 @@
  * exists, so running it twice is safe. */
 #include <server/directory/directory_advice.h>
 
-#include <base/clock.h>
 #include <base/config/values.h>
 #include <base/encoding/text.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 #include <server/directory/mount_check.h>
 #include <storage/datadir/directory_facts.h>

@@ -1,9 +1,9 @@
 /* directory_handover.c - pauses a running node while a tool works on its data directory. */
 #include <server/directory/directory_handover.h>
 
-#include <base/clock.h>
 #include <base/error_text.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 #include <node/node.h>
 #include <server/directory/damage.h>

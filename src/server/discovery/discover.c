@@ -6,15 +6,15 @@
 
 #include <base/arithmetic.h>
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/config/values.h>
 #include <base/encoding/json.h>
 #include <base/encoding/json_tree.h>
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/log.h>
+#include <base/os/clock.h>
+#include <base/os/random.h>
 #include <base/panic.h>
-#include <base/random.h>
 #include <base/slice.h>
 #include <dial/http_client.h>
 #include <dial/name_lookup.h>

@@ -5,8 +5,8 @@
  * first address. */
 #include <server/discovery/discover_dns.h>
 
-#include <base/address.h>
 #include <base/encoding/text.h>
+#include <base/os/address.h>
 #include <base/panic.h>
 
 #include <arpa/inet.h>

@@ -2,9 +2,9 @@
 #include <server/discovery/survivor_notice.h>
 
 #include <api/api.h>
-#include <base/address.h>
 #include <base/encoding/json_tree.h>
 #include <base/error_text.h>
+#include <base/os/address.h>
 #include <base/slice.h>
 #include <server/bootstrap/ask_member.h>
 #include <server/options/options.h>

@@ -6,11 +6,11 @@
  * sense. */
 #include <server/options/options.h>
 
-#include <base/address.h>
 #include <base/blob.h>
-#include <base/cgroup.h>
 #include <base/config/settings.h>
 #include <base/encoding/text.h>
+#include <base/os/address.h>
+#include <base/os/cgroup.h>
 #include <server/options/etcd_settings.h>
 #include <server/supervisor.h>
 #include <tls/tls.h>

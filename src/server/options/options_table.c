@@ -3,12 +3,12 @@
  *
  * A row defines the flag, the environment variable and the name in the configuration file.
  * `holdfast server --help` prints the rows in this order. */
-#include <base/address.h>
 #include <base/config/flags.h>
 #include <base/config/values.h>
 #include <base/error_text.h>
 #include <base/limits.h>
-#include <base/memory_limit.h>
+#include <base/os/address.h>
+#include <base/os/memory_limit.h>
 #include <server/options/options.h>
 #include <tls/tls.h>
 

@@ -9,9 +9,9 @@
 
 #include <base/encoding/hex.h>
 #include <base/encoding/text.h>
+#include <base/os/random.h>
+#include <base/os/shortage.h>
 #include <base/progress_report.h>
-#include <base/random.h>
-#include <base/shortage.h>
 #include <base/slice.h>
 #include <raft/raft.h>
 #include <storage/crash_point.h>

@@ -6,9 +6,9 @@
 
 #include <base/blob.h>
 #include <base/log.h>
-#include <base/mapped_files.h>
+#include <base/os/mapped_files.h>
+#include <base/os/random.h>
 #include <base/panic.h>
-#include <base/random.h>
 #include <storage/crash_point.h>
 #include <storage/datadir/create.h>
 #include <storage/datadir/directory_access.h>

@@ -13,8 +13,8 @@
 #include <storage/datadir/directory_access.h>
 
 #include <base/blob.h>
-#include <base/file_user.h>
 #include <base/log.h>
+#include <base/os/file_user.h>
 #include <base/panic.h>
 #include <storage/datadir/create.h>
 #include <storage/datadir/data_directory.h>

@@ -16,10 +16,10 @@
 
 #include <base/arithmetic.h>
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
-#include <base/random.h>
+#include <base/os/clock.h>
+#include <base/os/random.h>
 #include <base/slice.h>
 #include <storage/crash_point.h>
 #include <storage/datadir/create.h>

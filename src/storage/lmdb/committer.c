@@ -20,8 +20,8 @@
 
 #include <base/arithmetic.h>
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 #include <base/slice.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/loop_reader.h>

@@ -3,7 +3,7 @@
 #include <storage/lmdb/lmdb_env.h>
 
 #include <base/log.h>
-#include <base/memory_limit.h>
+#include <base/os/memory_limit.h>
 #include <base/panic.h>
 #include <storage/files.h>
 #include <storage/lmdb/loop_reader.h>

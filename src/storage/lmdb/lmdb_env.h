@@ -4,7 +4,7 @@
 
 #include <base/err.h>
 #include <base/error_text.h>
-#include <base/shortage.h>
+#include <base/os/shortage.h>
 #include <base/slice.h>
 #include <storage/state_store.h>
 

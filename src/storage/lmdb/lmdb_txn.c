@@ -2,8 +2,8 @@
  * and turns later calls into no-ops. */
 #include <storage/lmdb/lmdb_txn.h>
 
+#include <base/os/shortage.h>
 #include <base/panic.h>
-#include <base/shortage.h>
 #include <storage/lmdb/loop_reader.h>
 #include <storage/lmdb_internals/lmdb_private.h>
 #include <storage/lmdb_internals/page_access.h>

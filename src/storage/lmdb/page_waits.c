@@ -9,7 +9,7 @@
  * for pages that are being read ahead. */
 #include <storage/lmdb/page_waits.h>
 
-#include <base/clock.h>
+#include <base/os/clock.h>
 #include <storage/storage.h>
 
 #include <sys/resource.h>

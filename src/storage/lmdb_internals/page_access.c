@@ -5,7 +5,7 @@
  * order. */
 #include <storage/lmdb_internals/page_access.h>
 
-#include <base/mapped_files.h>
+#include <base/os/mapped_files.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb_internals/page_format.h>
 

@@ -9,7 +9,7 @@
 #include <storage/lmdb_internals/page_check.h>
 
 #include <base/blob.h>
-#include <base/descriptors.h>
+#include <base/os/descriptors.h>
 #include <storage/lmdb_internals/lmdb_numbers.h>
 #include <storage/lmdb_internals/page_format.h>
 #include <storage/writer_thread.h>

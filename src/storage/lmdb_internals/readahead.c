@@ -9,7 +9,7 @@
  * The calls of madvise are only hints, so their errors are ignored. */
 #include <storage/lmdb_internals/readahead.h>
 
-#include <base/memory_limit.h>
+#include <base/os/memory_limit.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb_internals/cold_pages.h>
 #include <storage/lmdb_internals/page_format.h>

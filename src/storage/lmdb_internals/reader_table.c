@@ -9,7 +9,7 @@
  * created or closed, getpid returns a random number above all real pids. */
 #include <storage/lmdb_internals/reader_table.h>
 
-#include <base/random.h>
+#include <base/os/random.h>
 #include <storage/files.h>
 #include <storage/lmdb/loop_reader.h>
 

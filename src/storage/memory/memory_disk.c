@@ -5,8 +5,8 @@
 #include <storage/memory/memory_disk.h>
 
 #include <base/arithmetic.h>
+#include <base/os/random.h>
 #include <base/panic.h>
-#include <base/random.h>
 #include <base/rb_tree.h>
 #include <storage/mark_row.h>
 #include <storage/memory_stores.h>

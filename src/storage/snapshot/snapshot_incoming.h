@@ -4,7 +4,7 @@
 #define STORAGE_SNAPSHOT_SNAPSHOT_INCOMING_H
 
 #include <base/err.h>
-#include <base/shortage.h>
+#include <base/os/shortage.h>
 #include <base/slice.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/lmdb/bulk_load.h>

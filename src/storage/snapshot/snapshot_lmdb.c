@@ -6,12 +6,12 @@
  * threads. */
 #include <base/arithmetic.h>
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/err.h>
 #include <base/error_text.h>
 #include <base/job_queue.h>
 #include <base/limits.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <storage/datadir/data_directory.h>

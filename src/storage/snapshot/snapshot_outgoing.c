@@ -10,8 +10,8 @@
 
 #include <base/arithmetic.h>
 #include <base/blob.h>
-#include <base/descriptors.h>
 #include <base/log.h>
+#include <base/os/descriptors.h>
 #include <storage/crash_point.h>
 #include <storage/disk_size.h>
 #include <storage/files.h>

@@ -2,7 +2,7 @@
  * description and progress.  The file is replaced atomically, by a rename. */
 #include <storage/snapshot/snapshot_progress.h>
 
-#include <base/descriptors.h>
+#include <base/os/descriptors.h>
 #include <storage/files.h>
 
 #include <errno.h>

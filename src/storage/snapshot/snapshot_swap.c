@@ -12,8 +12,8 @@
 
 #include <base/encoding/text.h>
 #include <base/log.h>
+#include <base/os/shortage.h>
 #include <base/panic.h>
-#include <base/shortage.h>
 #include <base/slice.h>
 #include <raft/raft.h>
 #include <storage/crash_point.h>

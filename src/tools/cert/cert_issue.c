@@ -9,9 +9,9 @@
 #include <base/config/values.h>
 #include <base/encoding/text.h>
 #include <base/error_text.h>
-#include <base/random.h>
-#include <base/secret_file.h>
-#include <base/shortage.h>
+#include <base/os/random.h>
+#include <base/os/secret_file.h>
+#include <base/os/shortage.h>
 #include <tools/cert/cert_names.h>
 
 #include <errno.h>

@@ -2,11 +2,11 @@
  * presents.  It checks their dates, but does not verify their signatures. */
 #include <tools/cert/cert_show.h>
 
-#include <base/address.h>
 #include <base/config/command_line.h>
 #include <base/encoding/hex.h>
 #include <base/encoding/text.h>
 #include <base/error_text.h>
+#include <base/os/address.h>
 #include <base/slice.h>
 #include <tools/cert/cert_issue.h>
 #include <tools/cert/cert_names.h>

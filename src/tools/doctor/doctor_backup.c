@@ -12,11 +12,11 @@
 #include <backup/backup_source.h>
 #include <backup/run_reader.h>
 #include <base/arithmetic.h>
-#include <base/clock.h>
 #include <base/config/when.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/error_text.h>
+#include <base/os/clock.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_leases.h>

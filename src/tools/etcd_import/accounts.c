@@ -10,7 +10,7 @@
 #include <base/encoding/base64.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
-#include <base/random.h>
+#include <base/os/random.h>
 #include <base/slice.h>
 #include <http/grpc.h>
 #include <tools/etcd_import/import.h>

@@ -5,9 +5,9 @@
  * headers grpc-status and grpc-message. */
 #include <tools/etcd_import/etcd_channel.h>
 
-#include <base/address.h>
 #include <base/blob.h>
 #include <base/encoding/percent.h>
+#include <base/os/address.h>
 #include <base/panic.h>
 #include <http/grpc.h>
 #include <wire/kv.h>

@@ -2,9 +2,9 @@
  * and retries, and reads all keys in pages of bounded size. */
 #include <tools/etcd_import/etcd_client.h>
 
-#include <base/clock.h>
 #include <base/limits.h>
-#include <base/secret_file.h>
+#include <base/os/clock.h>
+#include <base/os/secret_file.h>
 #include <base/slice.h>
 #include <http/grpc.h>
 #include <tools/connect.h>

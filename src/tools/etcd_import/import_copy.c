@@ -14,10 +14,10 @@
 #include <tools/etcd_import/import_copy.h>
 
 #include <api/etcd/etcd.pb-c.h>
-#include <base/clock.h>
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
+#include <base/os/clock.h>
 #include <tools/etcd_import/etcd_client.h>
 #include <tools/etcd_import/import.h>
 #include <tools/etcd_import/import_survey.h>

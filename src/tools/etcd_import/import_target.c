@@ -9,7 +9,7 @@
 #include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
-#include <base/random.h>
+#include <base/os/random.h>
 #include <tools/etcd_import/import.h>
 
 #include <cjson/cJSON.h>

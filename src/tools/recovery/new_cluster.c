@@ -6,11 +6,11 @@
  * rest. */
 #include <tools/recovery/new_cluster.h>
 
-#include <base/clock.h>
 #include <base/config/flags.h>
 #include <base/encoding/text.h>
 #include <base/error_text.h>
 #include <base/limits.h>
+#include <base/os/clock.h>
 #include <statemachine/statemachine_restore.h>
 
 #include <stddef.h>

@@ -10,15 +10,15 @@
 #include <backup/backup_source.h>
 #include <backup/state_flush.h>
 #include <base/arithmetic.h>
-#include <base/clock.h>
 #include <base/config/command_line.h>
 #include <base/config/values.h>
 #include <base/config/when.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/error_text.h>
-#include <base/file_user.h>
 #include <base/limits.h>
+#include <base/os/clock.h>
+#include <base/os/file_user.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <node/node.h>

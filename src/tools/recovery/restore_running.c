@@ -3,9 +3,9 @@
 
 #include <backup/backup_file.h>
 #include <base/config/command_line.h>
-#include <base/descriptors.h>
 #include <base/err.h>
 #include <base/error_text.h>
+#include <base/os/descriptors.h>
 #include <base/panic.h>
 #include <server/directory/protections.h>
 #include <server/options/options.h>

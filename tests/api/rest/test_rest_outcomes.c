@@ -5,7 +5,7 @@
 #include "tests/support/secure_socket.h"
 #include "tests/support/test.h"
 
-#include <base/clock.h>
+#include <base/os/clock.h>
 #include <wire/command/command.h>
 
 #include <stdio.h>

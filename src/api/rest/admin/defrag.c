@@ -9,7 +9,7 @@
 #include <api/rest/admin/handlers.h>
 #include <base/encoding/json.h>
 #include <base/err.h>
-#include <base/shortage.h>
+#include <base/os/shortage.h>
 #include <node/op.h>
 
 static void reply(struct call *call)

@@ -14,11 +14,11 @@
 #include <api/rest/admin/handlers.h>
 #include <api/rest/admin/member_lookup.h>
 #include <api/rest/json_reader.h>
-#include <base/address.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/error_text.h>
+#include <base/os/address.h>
 #include <base/slice.h>
 #include <http/http.h>
 #include <node/node.h>

@@ -15,7 +15,7 @@
 #include <base/blob.h>
 #include <base/err.h>
 #include <base/limits.h>
-#include <base/memory_limit.h>
+#include <base/os/memory_limit.h>
 #include <base/rb_tree.h>
 #include <base/slice.h>
 #include <node/replication/follower_pacing.h>

@@ -22,7 +22,7 @@
 #include <base/budget.h>
 #include <base/histogram.h>
 #include <base/limits.h>
-#include <base/memory_limit.h>
+#include <base/os/memory_limit.h>
 #include <base/panic.h>
 #include <node/apply/flush_policy.h>
 #include <node/fair_queue.h>

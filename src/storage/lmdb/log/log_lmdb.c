@@ -10,9 +10,9 @@
 #include <base/error_text.h>
 #include <base/job_queue.h>
 #include <base/log.h>
-#include <base/memory_limit.h>
+#include <base/os/memory_limit.h>
+#include <base/os/shortage.h>
 #include <base/panic.h>
-#include <base/shortage.h>
 #include <base/slice.h>
 #include <raft/raft.h>
 #include <storage/crash_point.h>

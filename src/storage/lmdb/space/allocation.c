@@ -13,9 +13,9 @@
 #include <storage/lmdb/space/allocation.h>
 
 #include <base/arithmetic.h>
-#include <base/clock.h>
 #include <base/log.h>
-#include <base/shortage.h>
+#include <base/os/clock.h>
+#include <base/os/shortage.h>
 #include <storage/disk_size.h>
 #include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>

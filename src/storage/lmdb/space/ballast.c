@@ -12,7 +12,7 @@
 
 #include <base/arithmetic.h>
 #include <base/blob.h>
-#include <base/random.h>
+#include <base/os/random.h>
 #include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>
 

@@ -8,8 +8,8 @@
 #include <storage/lmdb/space/copy_on_write.h>
 
 #include <base/arithmetic.h>
-#include <base/clock.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 #include <storage/disk_size.h>
 #include <storage/files.h>

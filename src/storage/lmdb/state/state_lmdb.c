@@ -10,12 +10,12 @@
 #include <storage/lmdb/state/state_lmdb.h>
 
 #include <base/blob.h>
-#include <base/clock.h>
 #include <base/err.h>
 #include <base/error_text.h>
 #include <base/job_queue.h>
 #include <base/limits.h>
 #include <base/log.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <storage/crash_point.h>

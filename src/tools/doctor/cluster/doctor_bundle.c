@@ -3,10 +3,10 @@
  * a secret, so nothing has to be filtered out. */
 #include <tools/doctor/cluster/doctor_bundle.h>
 
-#include <base/clock.h>
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
-#include <base/shortage.h>
+#include <base/os/clock.h>
+#include <base/os/shortage.h>
 #include <base/slice.h>
 
 #include <cjson/cJSON.h>

@@ -7,11 +7,11 @@
  * This code does no I/O except printing, so tests can pass it any cluster. */
 #include <tools/doctor/cluster/doctor_diagnose.h>
 
-#include <base/address.h>
 #include <base/arithmetic.h>
 #include <base/encoding/text.h>
 #include <base/error_text.h>
 #include <base/limits.h>
+#include <base/os/address.h>
 #include <holdfast/client.h>
 #include <raft/raft.h>
 #include <tools/doctor/cluster/doctor_identity.h>

@@ -9,8 +9,8 @@
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/error_text.h>
+#include <base/os/shortage.h>
 #include <base/panic.h>
-#include <base/shortage.h>
 #include <server/directory/directory_advice.h>
 #include <storage/datadir/directory_facts.h>
 #include <storage/datadir/directory_scan.h>

@@ -2,8 +2,8 @@
  *
  * A thread that reads a mapped page gets SIGBUS if the page lies past the end of the file, or on a
  * bad sector.  By default that signal kills the process without saying which file is damaged. */
-#ifndef BASE_MAPPED_FILES_H
-#define BASE_MAPPED_FILES_H
+#ifndef BASE_OS_MAPPED_FILES_H
+#define BASE_OS_MAPPED_FILES_H
 
 #include <stdbool.h>
 

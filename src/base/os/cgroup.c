@@ -3,7 +3,7 @@
  * /proc/self/mountinfo says where the cgroup hierarchies are mounted, and /proc/self/cgroup gives
  * the path of our group in each hierarchy.  The limits are files in the group's directory.  The
  * limits of the parent directories apply too. */
-#include <base/cgroup.h>
+#include <base/os/cgroup.h>
 
 #include <inttypes.h>
 #include <stdbool.h>

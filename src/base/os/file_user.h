@@ -4,8 +4,8 @@
  * New files then belong to that user.  And if the user has planted a symbolic link, the kernel
  * follows it only to files that the user could access anyway.  In all other respects the process
  * stays root: it can bind any port, and the user cannot attach a debugger to it. */
-#ifndef BASE_FILE_USER_H
-#define BASE_FILE_USER_H
+#ifndef BASE_OS_FILE_USER_H
+#define BASE_OS_FILE_USER_H
 
 #include <stdbool.h>
 #include <sys/stat.h>

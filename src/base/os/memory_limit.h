@@ -2,8 +2,8 @@
  *
  * The maximum sizes of all large buffers and queues are chosen for a process with MEMORY_AMPLE
  * bytes.  With less memory, memory_budget shrinks each of them in proportion. */
-#ifndef BASE_MEMORY_LIMIT_H
-#define BASE_MEMORY_LIMIT_H
+#ifndef BASE_OS_MEMORY_LIMIT_H
+#define BASE_OS_MEMORY_LIMIT_H
 
 #include <stdint.h>
 

@@ -1,6 +1,6 @@
 /* descriptors.c - divides the file descriptors between the clients and the node at start-up.
  * However many clients connect, the node keeps enough descriptors for its peers and its disk. */
-#include <base/descriptors.h>
+#include <base/os/descriptors.h>
 
 #include <errno.h>
 #include <fcntl.h>

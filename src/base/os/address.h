@@ -1,7 +1,7 @@
 /* address.h - parses network addresses of the form host:port, and connects to them.  It also
  * recognises the wildcard address and loopback addresses. */
-#ifndef BASE_ADDRESS_H
-#define BASE_ADDRESS_H
+#ifndef BASE_OS_ADDRESS_H
+#define BASE_OS_ADDRESS_H
 
 #include <base/error_text.h>
 

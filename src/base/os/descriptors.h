@@ -1,8 +1,8 @@
 /* descriptors.h - divides the process's limit on file descriptors among client connections, peer
  * connections and the node's own files.  It also has helpers for the standard descriptors and for
  * complete reads and writes. */
-#ifndef BASE_DESCRIPTORS_H
-#define BASE_DESCRIPTORS_H
+#ifndef BASE_OS_DESCRIPTORS_H
+#define BASE_OS_DESCRIPTORS_H
 
 #include <stdbool.h>
 #include <stddef.h>

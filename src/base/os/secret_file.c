@@ -1,10 +1,10 @@
 /* secret_file.c - checks and repairs the permissions of files with secrets. */
-#include <base/secret_file.h>
+#include <base/os/secret_file.h>
 
-#include <base/descriptors.h>
-#include <base/file_user.h>
 #include <base/log.h>
-#include <base/shortage.h>
+#include <base/os/descriptors.h>
+#include <base/os/file_user.h>
+#include <base/os/shortage.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -5,8 +5,8 @@
  * the connection.  If the remote machine has vanished, they go unanswered, and the socket fails
  * with ETIMEDOUT.  The remote kernel answers the probes itself, so a program that is merely slow or
  * stopped keeps its connections.  An option that the system lacks is skipped. */
-#ifndef BASE_TCP_H
-#define BASE_TCP_H
+#ifndef BASE_OS_TCP_H
+#define BASE_OS_TCP_H
 
 enum {
     /* A connection fails if the remote machine has not answered for this long. */

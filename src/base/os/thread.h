@@ -1,7 +1,7 @@
 /* thread.h - starts threads that have signals blocked, so that signals such as SIGTERM always go to
  * the main thread, whose event loop handles them. */
-#ifndef BASE_THREAD_H
-#define BASE_THREAD_H
+#ifndef BASE_OS_THREAD_H
+#define BASE_OS_THREAD_H
 
 #include <pthread.h>
 #include <stdbool.h>

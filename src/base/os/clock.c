@@ -1,6 +1,6 @@
 /* clock.c - reads the monotonic clock, the boot clock, the wall clock and the thread's CPU time
  * with clock_gettime. */
-#include <base/clock.h>
+#include <base/os/clock.h>
 
 #include <time.h>
 

@@ -1,8 +1,8 @@
 /* test_memory_limit.c - the limit of a cgroup, in the layouts that hosts and containers have. */
 #include "tests/support/test.h"
 
-#include <base/cgroup.h>
-#include <base/memory_limit.h>
+#include <base/os/cgroup.h>
+#include <base/os/memory_limit.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* tcp.c - sets the options of TCP sockets.  This file is also compiled into the client library
  * libholdfast, so it may use only libc. */
-#include <base/tcp.h>
+#include <base/os/tcp.h>
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>

@@ -3,8 +3,8 @@
  *
  * Each function returns the smallest limit of the process's cgroup and its ancestors, or UINT64_MAX
  * if there is no limit.  Pass "/proc/self" as `proc`; only tests pass another directory. */
-#ifndef BASE_CGROUP_H
-#define BASE_CGROUP_H
+#ifndef BASE_OS_CGROUP_H
+#define BASE_OS_CGROUP_H
 
 #include <stdint.h>
 

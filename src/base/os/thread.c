@@ -1,6 +1,6 @@
 /* thread.c - starts named threads with signals blocked.  A new thread inherits its creator's mask,
  * so the mask is set around pthread_create. */
-#include <base/thread.h>
+#include <base/os/thread.h>
 
 #include <signal.h>
 

@@ -1,7 +1,7 @@
 /* file_user.c - changes the user id that the kernel checks when a thread accesses files.  Linux
  * keeps this "file system user id" for each thread, separately from the effective user id; see
  * setfsuid(2). */
-#include <base/file_user.h>
+#include <base/os/file_user.h>
 
 #include <errno.h>
 #include <grp.h>

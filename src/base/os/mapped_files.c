@@ -3,7 +3,7 @@
  * The handler calls functions that are not async-signal-safe, such as fopen.  That is safe here,
  * because the signal is raised by an access to the mapped file, and libc never holds one of its own
  * locks during such an access. */
-#include <base/mapped_files.h>
+#include <base/os/mapped_files.h>
 
 #include <base/panic.h>
 

@@ -1,6 +1,6 @@
 /* shortage.c - finds out why a file could not be created or extended, and holds the description and
  * the remedy for each cause. */
-#include <base/shortage.h>
+#include <base/os/shortage.h>
 
 #include <errno.h>
 #include <limits.h>

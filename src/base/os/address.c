@@ -1,10 +1,10 @@
 /* address.c - parses host:port, connects to such an address, and recognises loopback and wildcard
  * addresses.  The recognition goes through getaddrinfo, so that it accepts every spelling of an IP
  * address. */
-#include <base/address.h>
+#include <base/os/address.h>
 
+#include <base/os/tcp.h>
 #include <base/slice.h>
-#include <base/tcp.h>
 
 #include <netdb.h>
 #include <netinet/in.h>

@@ -1,7 +1,7 @@
 /* memory_limit.c - reads the limits of the machine, the cgroup and the process. */
-#include <base/memory_limit.h>
+#include <base/os/memory_limit.h>
 
-#include <base/cgroup.h>
+#include <base/os/cgroup.h>
 
 #include <malloc.h>
 #include <stdatomic.h>

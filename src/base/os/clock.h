@@ -2,8 +2,8 @@
  *
  * src/raft, src/statemachine and src/node must not call these functions.  Their callers pass
  * them the time, so that tests can replay a run exactly. */
-#ifndef BASE_CLOCK_H
-#define BASE_CLOCK_H
+#ifndef BASE_OS_CLOCK_H
+#define BASE_OS_CLOCK_H
 
 #include <stdint.h>
 

@@ -1,7 +1,7 @@
 /* secret_file.h - reads files that hold secrets, such as keys and tokens, and checks that other
  * users have no access to them.  It also writes small files atomically. */
-#ifndef BASE_SECRET_FILE_H
-#define BASE_SECRET_FILE_H
+#ifndef BASE_OS_SECRET_FILE_H
+#define BASE_OS_SECRET_FILE_H
 
 #include <base/error_text.h>
 

@@ -1,7 +1,7 @@
 /* test_descriptors.c - what a node does with the file descriptors that it may have. */
 #include "tests/support/test.h"
 
-#include <base/descriptors.h>
+#include <base/os/descriptors.h>
 
 #include <stdio.h>
 #include <stdlib.h>

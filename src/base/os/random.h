@@ -2,8 +2,8 @@
  *
  * The code in src/raft, src/statemachine and src/node must not call random_bytes.  It gets a random
  * seed from its caller instead, so that tests can replay a run exactly. */
-#ifndef BASE_RANDOM_H
-#define BASE_RANDOM_H
+#ifndef BASE_OS_RANDOM_H
+#define BASE_OS_RANDOM_H
 
 #include <stdint.h>
 

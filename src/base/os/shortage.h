@@ -3,8 +3,8 @@
  * "No space left on device" can also mean that the file system has no inodes left.  And a quota or
  * a limit on file size can refuse a write on an empty disk.  Each cause has its own remedy, so
  * messages should name the right one. */
-#ifndef BASE_SHORTAGE_H
-#define BASE_SHORTAGE_H
+#ifndef BASE_OS_SHORTAGE_H
+#define BASE_OS_SHORTAGE_H
 
 enum shortage {
     /* The disk is full.  shortage_of also returns this value for errors that are not about

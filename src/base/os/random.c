@@ -1,5 +1,5 @@
 /* random.c - reads random bytes from the kernel, for ids, seeds and secrets. */
-#include <base/random.h>
+#include <base/os/random.h>
 
 #include <base/panic.h>
 
