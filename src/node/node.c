@@ -14,6 +14,7 @@
 #include <base/slice.h>
 #include <node/apply/apply_log.h>
 #include <node/forwarded_requests.h>
+#include <node/health/backup_end.h>
 #include <node/health/health_reports.h>
 #include <node/health/latency.h>
 #include <node/health/leadership.h>
@@ -925,6 +926,8 @@ static void start_raft(struct node *node, const struct log_boot *log)
 static void start_modules(struct node *node, const struct log_boot *log)
 {
     node->timers = memory_new(sizeof *node->timers);
+    serving_start(node);
+    backup_end_start(node);
     log_writer_start(node, log);
     promise_start(node);
     start_raft(node, log);
@@ -978,6 +981,7 @@ static enum err boot_stores(struct node *node, struct error_text *why)
 static void free_memory(struct node *node)
 {
     free(node->applying);
+    free(node->backup_end);
     free(node->charge_limit);
     cluster_clock_stop(node);
     free(node->compaction);
@@ -1002,6 +1006,7 @@ static void free_memory(struct node *node)
     free(node->retention);
     free(node->scrub);
     free(node->sender);
+    free(node->serving);
     free(node->space);
     free(node->split);
     free(node->survivors);

@@ -8,6 +8,7 @@
 #include <base/limits.h>
 #include <base/panic.h>
 #include <base/slice.h>
+#include <node/health/backup_end.h>
 #include <node/health/backup_lag.h>
 #include <node/health/health_reports.h>
 #include <node/health/latency.h>
@@ -135,7 +136,7 @@ void node_status(const struct node *node, struct node_status *out)
         .defragmenting = defrag_is_running(node),
         .last_backup_ms = statemachine_last_backup_ms(node->sm),
         .backup_lag_ms = backup_lag_ms(node),
-        .backup_end = node->backup_end,
+        .backup_end = backup_end_position(node),
     };
     space_status(node, out);
     fetch_status(node, out);

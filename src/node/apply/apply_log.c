@@ -11,6 +11,7 @@
  *   - a restart would have too many entries to replay. */
 #include <node/apply/apply_log.h>
 
+#include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/err.h>
 #include <base/histogram.h>
@@ -53,6 +54,10 @@ enum {
 
 struct applying {
     apply_fn *fn;
+    /* The index up to which the changes must be flushed, and the revision that the sweep must
+     * reach, without delay.  A snapshot, a backup or a defragmentation is waiting for them. */
+    raft_index demanded_index;
+    uint64_t demanded_sweep;
     /* True if the last iteration of the event loop used up its time budget for applying entries. */
     bool is_behind;
     uint64_t last_applied_ms;
@@ -94,8 +99,24 @@ void apply_start(struct node *node)
     node->apply_lacks_space = false;
     if (node->applying == NULL)
         node->applying = memory_new(sizeof *node->applying);
-    *node->applying = (struct applying){ .flush_timer_start_ms = node_now(node),
+    /* The demands outlast the installation of a snapshot. */
+    *node->applying = (struct applying){ .demanded_index = node->applying->demanded_index,
+                                         .demanded_sweep = node->applying->demanded_sweep,
+                                         .flush_timer_start_ms = node_now(node),
                                          .last_applied_ms = node_now(node) };
+}
+
+void apply_demand_flush(struct node *node, raft_index index, uint64_t revision)
+{
+    struct applying *applying = node->applying;
+    applying->demanded_index = max_u64(applying->demanded_index, index);
+    applying->demanded_sweep = max_u64(applying->demanded_sweep, revision);
+    node_wake(node);
+}
+
+uint64_t apply_demanded_sweep(const struct node *node)
+{
+    return node->applying->demanded_sweep;
 }
 
 /* Applies as much of one entry as time, disk space and memory allow. Returns true if the entry is
@@ -195,8 +216,8 @@ void apply_prefetch(struct node *node)
 
 static bool is_flush_demanded(const struct node *node)
 {
-    return statemachine_swept(node->sm) >= node->demanded_sweep &&
-           !node_has_flushed(node, node->demanded_index, node->demanded_sweep);
+    return statemachine_swept(node->sm) >= node->applying->demanded_sweep &&
+           !node_has_flushed(node, node->applying->demanded_index, node->applying->demanded_sweep);
 }
 
 static bool is_flush_small(const struct node *node)

@@ -4,7 +4,6 @@
 #ifndef NODE_APPLY_APPLY_LOG_H
 #define NODE_APPLY_APPLY_LOG_H
 
-#include <base/arithmetic.h>
 #include <node/shared/node_private.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
@@ -47,11 +46,8 @@ static inline bool node_has_flushed(const struct node *node, raft_index index, u
  *   - Delete the old key versions that the compaction at `revision` has made obsolete, even if
  *     clients are still reading those versions.
  * Poll node_has_flushed to learn when both are done. */
-static inline void node_demand_flush(struct node *node, raft_index index, uint64_t revision)
-{
-    node->demanded_index = max_u64(node->demanded_index, index);
-    node->demanded_sweep = max_u64(node->demanded_sweep, revision);
-    node_wake(node);
-}
+void apply_demand_flush(struct node *node, raft_index index, uint64_t revision);
+/* Returns the highest revision that was passed to apply_demand_flush, or 0. */
+uint64_t apply_demanded_sweep(const struct node *node);
 
 #endif

@@ -9,6 +9,9 @@
 #include <node/shared/node_private.h>
 #include <raft/raft.h>
 
+void backup_end_start(struct node *node);
+/* Returns the last entry that the backup has confirmed, or zeros. */
+struct raft_position backup_end_position(const struct node *node);
 /* Records that the backup has the entries up to `end`. */
 void backup_end_note(struct node *node, struct raft_position end);
 

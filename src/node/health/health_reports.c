@@ -204,7 +204,7 @@ static void send_report(struct node *node, raft_id to, bool measure)
     frame.report.chosen_leader_term = peer->chosen_leader_term;
     frame.report.has_lasting_leader = split_has_lasting_leader(node);
     frame.report.backed_up_ms = node->backed_up_ms;
-    frame.report.backup_end = node->backup_end;
+    frame.report.backup_end = backup_end_position(node);
     frame.report.witness = node_is_witness(node);
     if (frame.report.witness) {
         frame.report.mark = raft_last_position(node->raft);

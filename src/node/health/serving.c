@@ -6,6 +6,7 @@
 #include <node/health/serving.h>
 
 #include <base/arithmetic.h>
+#include <base/blob.h>
 #include <node/health/blocked_links.h>
 #include <node/health/repair.h>
 #include <node/shared/modes.h>
@@ -21,6 +22,11 @@ enum {
      * leader, so even a healthy follower seems to lag a little.  To allow for that, is_lagging
      * tolerates an extra lag of this many times raft_network_timeout(). */
     LAG_MARGIN_TIMEOUTS = 4,
+};
+
+struct serving {
+    /* Since when a fault of its own has kept this node from serving, or 0. */
+    uint64_t fault_since_ms;
 };
 
 static bool has_unknown_entry(const struct node *node)
@@ -175,15 +181,21 @@ static bool has_own_fault(const struct node *node)
     return false;
 }
 
+void serving_start(struct node *node)
+{
+    node->serving = memory_new(sizeof *node->serving);
+}
+
 void serving_tick(struct node *node)
 {
+    struct serving *serving = node->serving;
     if (!has_own_fault(node))
-        node->fault_since_ms = 0;
-    else if (node->fault_since_ms == 0)
-        node->fault_since_ms = node->now_ms;
+        serving->fault_since_ms = 0;
+    else if (serving->fault_since_ms == 0)
+        serving->fault_since_ms = node->now_ms;
     node->modes.has_lasting_fault =
-        node->fault_since_ms != 0 &&
-        node->now_ms - node->fault_since_ms >= node_fault_grace_ms(node);
+        serving->fault_since_ms != 0 &&
+        node->now_ms - serving->fault_since_ms >= node_fault_grace_ms(node);
 }
 
 void serving_obstacles(const struct node *node, struct obstacles *out)

@@ -35,6 +35,7 @@ enum gate {
     GATE_WAIT = 1 << 5,
 };
 
+void serving_start(struct node *node);
 /* Returns OK if `gate` is open, so that this node may serve the request now.  Otherwise returns the
  * error with which to refuse the request. */
 enum err serving_refusal(const struct node *node, enum gate gate);

@@ -108,10 +108,8 @@ struct node {
      * the answer arrives. */
     raft_index catch_up_index;
     /* This node has applied every write that the cluster committed before this time.  0 if no such
-     * time is known.  Set by reads.c. */
+     * time is known.  Set by reads.c, and read by serving.c below it. */
     uint64_t fresh_ms;
-    /* Since when a fault of its own has kept this node from serving, or 0.  Set by serving.c. */
-    uint64_t fault_since_ms;
     /* The highest revision in a leader's reply to a forwarded write.  A client of this node has
      * seen that revision, although the node may not have applied it yet. */
     uint64_t confirmed_revision;
@@ -121,7 +119,7 @@ struct node {
     raft_index missed_index;
     /* Describes a log entry that this version of Holdfast does not understand and so cannot apply:
      * its index, the leader that sent it, and that leader's term.  `index` is 0 if there is no such
-     * entry.  Set by inbox.c. */
+     * entry.  Set by inbox.c, and read by serving.c below it. */
     struct {
         raft_index index;
         raft_id leader;
@@ -139,19 +137,12 @@ struct node {
     bool apply_lacks_space;
     /* The time at which this node learned of the commit of the entries that it is now applying. */
     uint64_t committed_us;
-    /* The log index up to which the node must flush its applied changes to the state file without
-     * delay, because a snapshot or a defragmentation is waiting for them.  Set by
-     * node_demand_flush. */
-    raft_index demanded_index;
-    /* The sweep must reach this revision without delay, because a request, such as a backup or a
-     * defragmentation, is waiting for it.  Set by node_demand_flush. */
-    uint64_t demanded_sweep;
 
     /* ---- this node's health */
 
     /* A mask with one bit for each enum degradation: disk, network and clock.  A bit is set if, at
      * the last check, this node was much worse in that respect than a majority of the members.  Set
-     * by health_reports.c. */
+     * by health_reports.c, and read by member_health.c below it. */
     uint8_t symptoms;
     /* The bits of `symptoms` that have stayed set for at least --degraded-after.  A bit is cleared
      * here only after its symptom has been absent for several checks in a row. */
@@ -162,12 +153,8 @@ struct node {
      * soon as it looked healthy again. */
     enum health best_reportable_health;
     /* The cluster's time up to which a continuous backup has all writes, or 0 if no such backup is
-     * known.  Set by backup_lag.c. */
+     * known.  Set by backup_lag.c, and shifted by cluster_clock.c below it. */
     uint64_t backed_up_ms;
-    /* The last entry that the backup has confirmed, and the index that was last saved in
-     * BACKUP_END_ROW.  Set by backup_end.c. */
-    struct raft_position backup_end;
-    raft_index saved_backup_end;
 
     /* ---- the other nodes (peers.h) */
 
@@ -218,6 +205,8 @@ struct node {
     struct applying *applying;
     struct digests *digests;
     struct reports *reports;
+    struct serving *serving;
+    struct backup_end *backup_end;
     struct latency *latency;
     struct leadership *leadership;
     struct repair *repair;

@@ -178,7 +178,7 @@ static void begin_round(struct node *node)
     defrag->phase = FLUSHING;
     defrag->round++;
     defrag->index = statemachine_readable_index(node->sm);
-    node_demand_flush(node, defrag->index, defrag->compacted);
+    apply_demand_flush(node, defrag->index, defrag->compacted);
 }
 
 static void serve_waiting(struct node *node)

@@ -511,7 +511,7 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
             s->files[i].info.checksum == frame->snapshot_open.damaged_checksum)
             s->files[i].damaged = true;
     raft_index useful = min_u64(frame->snapshot_open.applied, saturating_sub(node->commit, 1)) + 1;
-    node_demand_flush(node, max_u64(min_snapshot_index(node), useful), 0);
+    apply_demand_flush(node, max_u64(min_snapshot_index(node), useful), 0);
     if (receiver == NULL)
         receiver = find_follower(s, 0);
     if (receiver != NULL) {
@@ -605,7 +605,7 @@ static void begin_backup(struct node *node, struct op *op)
                                    .applied = statemachine_readable_index(node->sm),
                                    .compacted = statemachine_compacted(node->sm) };
         node->sender->n_backups++;
-        node_demand_flush(node, slot->applied, slot->compacted);
+        apply_demand_flush(node, slot->applied, slot->compacted);
     }
 }
 

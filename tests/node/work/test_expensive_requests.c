@@ -65,7 +65,7 @@ static void iterate(void)
 
 static void flush(void)
 {
-    node_demand_flush(node, statemachine_applied(node->sm), 0);
+    apply_demand_flush(node, statemachine_applied(node->sm), 0);
     while (statemachine_has_unflushed(node->sm))
         iterate();
 }
@@ -393,7 +393,7 @@ TEST(all_kinds_of_work_together_share_one_budget)
     fill(KEYS, LEASE);
     uint64_t revision = statemachine_revision(node->sm) - KEYS / BATCH_OPS_ORDINARY / 2;
     ck_assert_int_eq(run(command_encode_compact(revision)), OK);
-    node_demand_flush(node, 0, revision);
+    apply_demand_flush(node, 0, revision);
     for (int i = 0; i < EACH; i++) {
         struct op *op = reads[i];
         cursors[i] =

@@ -125,7 +125,7 @@ void timed_node_flush(struct timed_node *timed)
 {
     struct statemachine *sm = timed->node->sm;
     while (statemachine_has_unflushed(sm) || statemachine_is_flushing(sm)) {
-        node_demand_flush(timed->node, statemachine_applied(sm), 0);
+        apply_demand_flush(timed->node, statemachine_applied(sm), 0);
         iterate_or_wait(timed);
     }
 }

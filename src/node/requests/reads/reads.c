@@ -259,7 +259,7 @@ static void serve(struct node *node, struct op *op)
     }
     if (is_behind(node, op)) {
         if (op->read.min_swept_revision > 0)
-            node_demand_flush(node, 0, op->read.min_swept_revision);
+            apply_demand_flush(node, 0, op->read.min_swept_revision);
         TAILQ_INSERT_TAIL(&node->reads->behind, op, link);
         node->reads->n_behind++;
         return;

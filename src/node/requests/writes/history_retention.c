@@ -15,6 +15,7 @@
 #include <base/blob.h>
 #include <base/err.h>
 #include <base/log.h>
+#include <node/apply/apply_log.h>
 #include <node/apply/flush_policy.h>
 #include <node/op.h>
 #include <node/replication/cluster_clock.h>
@@ -270,7 +271,7 @@ void retention_hold(struct node *node, uint64_t revision)
 {
     struct retention *retention = node->retention;
     retention->oldest_held[0] = min_u64(retention->oldest_held[0], revision);
-    if (revision <= retention->in_use_revision || revision < node->demanded_sweep ||
+    if (revision <= retention->in_use_revision || revision < apply_demanded_sweep(node) ||
         node->now_ms >= retention->in_use_until_ms) {
         retention->in_use_revision = revision;
         retention->in_use_until_ms = node->now_ms + SWEEP_DELAY_MIN_MS;
@@ -304,8 +305,8 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
     }
     uint64_t waited_ms = now_ms - retention->target_ms;
     uint64_t oldest_held = min_u64(retention->oldest_held[0], retention->oldest_held[1]);
-    bool cuts_off_a_read =
-        now_ms < retention->in_use_until_ms && retention->in_use_revision < node->demanded_sweep;
+    bool cuts_off_a_read = now_ms < retention->in_use_until_ms &&
+                           retention->in_use_revision < apply_demanded_sweep(node);
     uint64_t state_gib = 1 + (space->state.used_bytes >> 30);
     uint64_t delay_ms = is_worthwhile ? SWEEP_DELAY_MIN_MS : SWEEP_DELAY_MS * state_gib;
     retention->needs_space = free_bytes / 2 <= unswept;
@@ -314,8 +315,8 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
      * running read still needs it. */
     if (is_nearly_full)
         statemachine_begin_sweep(node->sm, UINT64_MAX);
-    else if (node->demanded_sweep > statemachine_horizon(node->sm) && !cuts_off_a_read)
-        statemachine_begin_sweep(node->sm, node->demanded_sweep);
+    else if (apply_demanded_sweep(node) > statemachine_horizon(node->sm) && !cuts_off_a_read)
+        statemachine_begin_sweep(node->sm, apply_demanded_sweep(node));
     else if (retention->needs_space || space_last_sample(node)->is_tight)
         statemachine_begin_sweep(node->sm, oldest_held);
     else if (waited_ms >= HOLD_MAX_MS)
@@ -327,8 +328,8 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
 static bool is_sweep_urgent(const struct node *node)
 {
     return statemachine_compacted(node->sm) > statemachine_horizon(node->sm) ||
-           node->demanded_sweep > statemachine_swept(node->sm) || node->retention->needs_space ||
-           space_last_sample(node)->is_tight;
+           apply_demanded_sweep(node) > statemachine_swept(node->sm) ||
+           node->retention->needs_space || space_last_sample(node)->is_tight;
 }
 
 /* Continues to delete the old key versions that compaction has made obsolete.  Uses at most the
