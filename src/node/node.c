@@ -913,8 +913,8 @@ static void start_raft(struct node *node, const struct log_boot *log)
         .commit = node->modes.stateless ? log->base : statemachine_applied(node->sm),
         .stateless = node->modes.stateless,
         .promised_ms = promise_longest_ms(node),
-        .runs = log->runs,
-        .n_runs = log->n_runs,
+        .ranges = log->ranges,
+        .n_ranges = log->n_ranges,
     };
     struct raft_config_at *configs = configs_for_boot(node, &boot.n_configs);
     boot.members = node->configs->at[0].configuration.members;
@@ -972,7 +972,7 @@ static enum err boot_stores(struct node *node, struct error_text *why)
         if (err == OK)
             start_modules(node, &log);
     }
-    free(log.runs);
+    free(log.ranges);
     return err;
 }
 

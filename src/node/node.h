@@ -510,7 +510,7 @@ struct node_cluster {
     struct node_transfer transfers[NODE_TRANSFERS_MAX];
     uint32_t n_log_terms;
     /* The latest terms in this node's log, each with its first index, newest first. */
-    struct raft_run log_terms[NODE_LOG_TERMS_MAX];
+    struct raft_term_range log_terms[NODE_LOG_TERMS_MAX];
 };
 /* Returns the raft address of another node, member or not, or NULL if that node is unknown. */
 const char *node_address(const struct node *node, raft_id id);

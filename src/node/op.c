@@ -62,8 +62,8 @@ static void clear_write_result(struct write_op *write)
         free(write->stored.results);
     write->stored.results = NULL;
     write->result = NULL;
-    program_run_free(write->run);
-    write->run = NULL;
+    program_state_free(write->program);
+    write->program = NULL;
     write->timing = (struct write_timing){ 0 };
     write->confirming_term = 0;
 }

@@ -190,7 +190,7 @@ struct write_op {
     /* The progress of a read-only transaction, which may take several iterations of the event loop.
      * Such a transaction is submitted as an OP_WRITE, but bypasses the log.  NULL for any other
      * OP_WRITE. */
-    struct program_run *run;
+    struct program_state *program;
     struct command_result stored;
     /* Inline storage for `stored.results`, which saves an allocation in the common case: a single
      * result, without a value.  Otherwise the results and the bytes of their values share one heap

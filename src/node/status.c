@@ -275,14 +275,14 @@ static raft_index first_index_of_term(const struct raft *raft, raft_term term, r
     return high;
 }
 
-static uint32_t newest_log_terms(const struct raft *raft, struct raft_run *out)
+static uint32_t newest_log_terms(const struct raft *raft, struct raft_term_range *out)
 {
     uint32_t n = 0;
     raft_index last = raft_last_index(raft);
     while (last >= raft_first_index(raft) && n < NODE_LOG_TERMS_MAX) {
         raft_term term = raft_term_at(raft, last);
         raft_index first = first_index_of_term(raft, term, last);
-        out[n++] = (struct raft_run){ .first = first, .term = term };
+        out[n++] = (struct raft_term_range){ .first = first, .term = term };
         last = first - 1;
     }
     return n;

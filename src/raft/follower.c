@@ -110,9 +110,9 @@ static bool prev_matches(const struct raft *r, const struct raft_msg *msg)
         /* The terms before `log.base` are no longer known.  If all entries up to `log.base` are
          * committed, they match every leader's log anyway.
          *
-         * But `log.base` can pass `commit`: after RAFT_RUNS_MAX different terms, the server forgets
-         * the oldest term, although the entries stay on disk (docs/internals/RAFT.md, "The term
-         * index").  Then refuse the append, which might replace acknowledged entries. */
+         * But `log.base` can pass `commit`: after RAFT_TERM_RANGES_MAX different terms, the server
+         * forgets the oldest term, although the entries stay on disk (docs/internals/RAFT.md, "The
+         * term index").  Then refuse the append, which might replace acknowledged entries. */
         bool are_forgotten_entries_committed = r->log.base <= r->commit;
         return are_forgotten_entries_committed;
     }

@@ -62,7 +62,7 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
     /* Mix in the id, so that servers with the same seed draw different election timeouts. */
     r->random = config->seed ^ (config->self * UINT64_C(0x9e3779b97f4a7c15));
     bool forgot = terms_init(&r->log, boot->base_index, boot->base_term, boot->last_index,
-                             boot->runs, boot->n_runs);
+                             boot->ranges, boot->n_ranges);
     ASSERT(boot->term >= terms_last(&r->log) && boot->term <= RAFT_NUMBER_MAX);
     ASSERT(boot->vote == 0 || boot->term > 0);
     ASSERT(boot->last_index <= RAFT_NUMBER_MAX && boot->commit <= boot->last_index);

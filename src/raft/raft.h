@@ -51,7 +51,7 @@ enum {
     RAFT_BATCH_MAX = 1024,
     /* The most distinct terms that the core remembers for its log.  Beyond that, the core treats
      * the entries of the oldest term as compacted. */
-    RAFT_RUNS_MAX = 4096,
+    RAFT_TERM_RANGES_MAX = 4096,
     /* The most linearizable reads that may wait for a majority to confirm that this server still
      * leads.  Further reads get RAFT_BUSY. */
     RAFT_READS_MAX = 256,
@@ -565,13 +565,13 @@ struct raft_boot {
     /* The length of `configs`.  The caller may omit all but the newest RAFT_CONFIGS_MAX
      * configurations. */
     uint32_t n_configs;
-    /* The terms of the log's entries, in order.  Each run says that the entries from `first` up to
-     * the start of the next run have this term. */
-    const struct raft_run {
+    /* The terms of the log's entries, in order.  Each range says that the entries from `first` up
+     * to the start of the next range have this term. */
+    const struct raft_term_range {
         raft_index first;
         raft_term term;
-    } *runs;
-    uint32_t n_runs; /* The length of `runs`, which is 0 if the log is empty. */
+    } *ranges;
+    uint32_t n_ranges; /* The length of `ranges`, which is 0 if the log is empty. */
 };
 
 struct raft_config {
@@ -621,9 +621,9 @@ enum raft_trace {
     RAFT_TRACE_PROBE,
     /* A leadership transfer has progressed: v = { target, enum raft_transfer_stage }. */
     RAFT_TRACE_TRANSFER,
-    /* The core can remember only RAFT_RUNS_MAX distinct terms, and the log now has more.  So the
-     * core treats the oldest term's entries as compacted, although they are still on disk: v = {
-     * that term's last index }. */
+    /* The core can remember only RAFT_TERM_RANGES_MAX distinct terms, and the log now has more.  So
+     * the core treats the oldest term's entries as compacted, although they are still on disk: v =
+     * { that term's last index }. */
     RAFT_TRACE_TERMS_DROPPED,
     /* The core has switched to a different configuration: v = { its log index, number of members,
      * number of voters, 1 if joint }. */

@@ -53,7 +53,7 @@ static void spend_on_decoding(const struct command *command, bool is_first_turn,
 
 static bool is_running(const struct statemachine *sm)
 {
-    return program_run_revision(sm->run) != 0;
+    return program_state_revision(sm->program) != 0;
 }
 
 bool statemachine_is_applying(const struct statemachine *sm)
@@ -90,17 +90,17 @@ static enum err run_program(struct statemachine *sm, const struct record *entry,
                             struct command_result *result)
 {
     mvcc_set_time(&sm->mvcc, entry->time_ms);
-    sm->run->cost = entry->cost;
-    sm->run->lease_clock_ms = sm->entry_clock_ms;
+    sm->program->cost = entry->cost;
+    sm->program->lease_clock_ms = sm->entry_clock_ms;
     bool is_any_key_due = statemachine_next_key_expiry(sm) <= sm->entry_clock_ms;
-    sm->run->overdue_ms = is_any_key_due && !entry->has_awaited_expiry ? sm->entry_clock_ms : 0;
-    enum err err = program_continue(sm, sm->run, command, work, result);
+    sm->program->overdue_ms = is_any_key_due && !entry->has_awaited_expiry ? sm->entry_clock_ms : 0;
+    enum err err = program_continue(sm, sm->program, command, work, result);
     if (err != OK || is_running(sm))
         return err;
     /* The entry deletes the overdue key instead, so that the write's next entry gets past that key
      * even if a million others are due before it. */
     if (result->err == ERR_OVERDUE)
-        err = leases_expire_overdue(sm, sm->run->overdue_lease, work);
+        err = leases_expire_overdue(sm, sm->program->overdue_lease, work);
     if (err != OK)
         return err;
     mvcc_commit(&sm->mvcc);
@@ -271,11 +271,12 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
     return OK;
 }
 
-enum err statemachine_query(struct statemachine *sm, struct program_run *run, struct slice bytes,
-                            uint64_t *work, struct command_result *result, bool *done)
+enum err statemachine_query(struct statemachine *sm, struct program_state *program,
+                            struct slice bytes, uint64_t *work, struct command_result *result,
+                            bool *done)
 {
     struct command command = { 0 };
-    bool begins = program_run_revision(run) == 0;
+    bool begins = program_state_revision(program) == 0;
     enum err err = OK;
     *result = (struct command_result){ .revision = statemachine_revision(sm),
                                        .index = sm->applied,
@@ -286,15 +287,15 @@ enum err statemachine_query(struct statemachine *sm, struct program_run *run, st
         result->err = ERR_UNAUTHENTICATED;
     else if (begins && command.as != 0)
         result->err = auth_store_authorize(sm, 0, &command, &result->failed_op);
-    run->lease_clock_ms = max_u64(run->lease_clock_ms, statemachine_lease_clock(sm));
+    program->lease_clock_ms = max_u64(program->lease_clock_ms, statemachine_lease_clock(sm));
     /* This call may resume a search for free jobs in a queue (KV_POP with `dry_run`) that ran out
      * of time.  Other requests may have changed the cache of claimed jobs (claim_cache.h) since, so
      * finish that search without the cache.  A search that starts later sets this flag anew. */
-    run->uses_claim_cache = false;
+    program->uses_claim_cache = false;
     if (result->err == OK)
-        err = program_continue(sm, run, &command, work, result);
+        err = program_continue(sm, program, &command, work, result);
     spend_on_decoding(&command, begins, work);
     tables_end_read(&sm->mvcc.tables);
-    *done = program_run_revision(run) == 0;
+    *done = program_state_revision(program) == 0;
     return err;
 }

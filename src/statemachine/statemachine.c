@@ -269,7 +269,7 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     sm->charge_limit = CHARGE_LIMIT_UNSET;
     sm->mvcc.store_work_spent = store_work(store);
     sm->job.owner = sm;
-    sm->run = program_run_new();
+    sm->program = program_state_new();
     for (size_t i = 0; err == OK && i < sizeof loaders / sizeof loaders[0]; i++)
         err = loaders[i](sm);
     sm->durable_charges = charges_now(sm);
@@ -287,7 +287,7 @@ void statemachine_free(struct statemachine *sm)
 {
     if (sm == NULL)
         return;
-    program_run_free(sm->run);
+    program_state_free(sm->program);
     blob_unref(sm->replayed);
     members_fini(sm);
     auth_store_fini(sm);

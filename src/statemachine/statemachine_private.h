@@ -169,7 +169,7 @@ struct statemachine {
     /* The total duration of all leader elections that `entry_clock_ms` includes.  Clients cannot
      * send keepalives during an election, so this time does not count against their leases. */
     uint64_t entry_election_ms;
-    struct program_run *run;
+    struct program_state *program;
     /* The key count (mvcc.keys) and the checksum of the rows (mvcc.tables.sum) before the entry
      * began.  While the entry is half applied, the hash that nodes compare is computed from these
      * saved values instead of the current ones. */
@@ -191,7 +191,7 @@ struct statemachine {
     struct kv_op ops[PROGRAM_OPS_MAX];
     /* Scratch space for the per-operation results of commands other than transactions, and for
      * decoding the stored result that answers a retry.  A running transaction keeps its results in
-     * the field `run` instead. */
+     * the field `program` instead. */
     struct kv_result results[PROGRAM_OPS_MAX];
 };
 

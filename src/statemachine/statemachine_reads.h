@@ -240,32 +240,33 @@ MUST_CHECK enum err statemachine_history(struct statemachine *sm, const struct h
  * transaction does not go through the log.  It reads at the revision that was the latest when it
  * began.
  *
- * Installing a snapshot replaces the node's struct statemachine with a new one.  A program_run
+ * Installing a snapshot replaces the node's struct statemachine with a new one.  A program_state
  * survives that, so an unfinished transaction can continue on the new state machine. */
-struct program_run;
-struct program_run *program_run_new(void);
-void program_run_free(struct program_run *run); /* Does nothing if `run` is NULL. */
+struct program_state;
+struct program_state *program_state_new(void);
+void program_state_free(struct program_state *program); /* Does nothing if `program` is NULL. */
 /* Sets the current time, from which the transaction computes each key's remaining time to live.
  * `clock_ms` is on the same clock as statemachine_lease_clock.  The default is that clock's value
  * at the last applied entry.  `overdue_ms` is as in struct list_query. */
-void program_run_set_lease_clock(struct program_run *run, uint64_t clock_ms, uint64_t overdue_ms);
+void program_state_set_lease_clock(struct program_state *program, uint64_t clock_ms,
+                                   uint64_t overdue_ms);
 /* Runs the read-only transaction `command` until it finishes or the time budget `*work` is spent.
  * Until *done is set, call the function again with a new budget and otherwise the same arguments.
  *
  * Once *done is set, `result` holds what applying `command` from the log would have produced.
- * `result` points into `run`.
+ * `result` points into `program`.
  *
  * Returns ERR_COMPACTED if this node has meanwhile begun to delete old key versions that the
- * transaction needs (see program_run_oldest). */
-MUST_CHECK enum err statemachine_query(struct statemachine *sm, struct program_run *run,
+ * transaction needs (see program_state_oldest). */
+MUST_CHECK enum err statemachine_query(struct statemachine *sm, struct program_state *program,
                                        struct slice command, uint64_t *work,
                                        struct command_result *result, bool *done);
 /* Returns the revision at which the transaction began, or 0 if it is not in progress. */
-uint64_t program_run_revision(const struct program_run *run);
+uint64_t program_state_revision(const struct program_state *program);
 /* Returns the oldest revision that the transaction reads. */
-uint64_t program_run_oldest(const struct program_run *run);
+uint64_t program_state_oldest(const struct program_state *program);
 /* Returns the size of the results that the transaction has collected so far. */
-size_t program_run_bytes(const struct program_run *run);
+size_t program_state_bytes(const struct program_state *program);
 
 /* ---- the times of revisions (src/statemachine/mvcc/times.c)
  *

@@ -72,8 +72,8 @@ struct log_boot {
     /* The indexes of the stored entries.  An empty log has first == base + 1 and last == base. */
     raft_index first, last;
     /* For each term in the log, the index of its first entry.  The caller must free this array. */
-    struct raft_run *runs;
-    uint32_t n_runs;
+    struct raft_term_range *ranges;
+    uint32_t n_ranges;
 };
 
 struct log_stats {

@@ -575,14 +575,14 @@ void cluster_crash(struct cluster *c, uint32_t node, uint32_t kept)
 
 void cluster_restart(struct cluster *c, uint32_t node, raft_index applied)
 {
-    static struct raft_run runs[CLUSTER_LOG_MAX];
+    static struct raft_term_range ranges[CLUSTER_LOG_MAX];
     struct cluster_node *n = c->node[node];
     n->log = n->disk;
-    uint32_t n_runs = 0;
+    uint32_t n_ranges = 0;
     raft_index base = n->log.base;
     for (raft_index i = base + 1; i <= n->log.last; i++) {
         if (i == base + 1 || n->log.at[i].head.term != n->log.at[i - 1].head.term)
-            runs[n_runs++] = (struct raft_run){ i, n->log.at[i].head.term };
+            ranges[n_ranges++] = (struct raft_term_range){ i, n->log.at[i].head.term };
     }
     /* A driver counts as applied and durable only what its log holds durably: a commit index that
      * had come before the disk was done says nothing about what the disk holds. */
@@ -606,8 +606,8 @@ void cluster_restart(struct cluster *c, uint32_t node, raft_index applied)
                               .members = *config_at(c, &n->log, applied),
                               .configs = configs,
                               .n_configs = n_configs,
-                              .runs = runs,
-                              .n_runs = n_runs };
+                              .ranges = ranges,
+                              .n_ranges = n_ranges };
     raft_init(n->raft, &n->config, &boot, c->now);
     n->issued = n->issued_vote = n->durable = 0;
     memset(&n->update, 0, sizeof n->update);

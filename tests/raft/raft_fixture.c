@@ -32,11 +32,11 @@ void fixture_init(struct fixture *f, uint32_t voters, uint32_t learners)
 
 static void boot_at(struct fixture *f, struct raft_boot boot, struct terms log)
 {
-    struct raft_run runs[64];
-    uint32_t n_runs = 0;
+    struct raft_term_range ranges[64];
+    uint32_t n_ranges = 0;
     for (uint32_t i = 0; i < log.n; i++) {
         if (i == 0 || log.at[i] != log.at[i - 1])
-            runs[n_runs++] = (struct raft_run){ boot.base_index + i + 1, log.at[i] };
+            ranges[n_ranges++] = (struct raft_term_range){ boot.base_index + i + 1, log.at[i] };
     }
     boot.last_index = boot.base_index + log.n;
     boot.members = f->members;
@@ -44,8 +44,8 @@ static void boot_at(struct fixture *f, struct raft_boot boot, struct terms log)
     boot.n_configs = f->n_configs;
     boot.mark = f->mark;
     boot.stateless = f->stateless;
-    boot.runs = runs;
-    boot.n_runs = n_runs;
+    boot.ranges = ranges;
+    boot.n_ranges = n_ranges;
     f->config.trace = on_trace;
     f->config.trace_arg = f;
     f->n_own = 0;

@@ -370,7 +370,7 @@ TEST(thousands_of_terms_cause_no_crash)
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 0, 0, 0, NO_TERMS);
     raft_index last = 0;
-    for (raft_term term = 1; term <= RAFT_RUNS_MAX + 50; term++) {
+    for (raft_term term = 1; term <= RAFT_TERM_RANGES_MAX + 50; term++) {
         fixture_append(&f, 2, term, last, last == 0 ? 0 : term - 1, TERMS(term, term), last);
         ck_assert(fixture_sent(&f, RAFT_APPEND_REPLY, 2)->append_reply.ok);
         last += 2;
@@ -380,7 +380,7 @@ TEST(thousands_of_terms_cause_no_crash)
     ck_assert_uint_eq(raft_term_at(f.raft, 100), 50);
     ck_assert_uint_eq(raft_term_at(f.raft, 99), 0);
     /* an old append from before the base matches, for it is committed */
-    fixture_append(&f, 2, RAFT_RUNS_MAX + 50, 96, 48, TERMS(49, 49, 50, 50, 51), 0);
+    fixture_append(&f, 2, RAFT_TERM_RANGES_MAX + 50, 96, 48, TERMS(49, 49, 50, 50, 51), 0);
     ck_assert(fixture_sent(&f, RAFT_APPEND_REPLY, 2)->append_reply.ok);
     ck_assert_uint_eq(fixture_sent(&f, RAFT_APPEND_REPLY, 2)->append_reply.match, 101);
     ck_assert_uint_eq(f.u.what & RAFT_SAVE_ENTRIES, 0);

@@ -11,8 +11,8 @@ static struct raft_terms terms;
 
 TEST(the_index_to_term_map_returns_the_term_of_each_entry)
 {
-    const struct raft_run runs[] = { { 11, 3 }, { 14, 4 }, { 15, 7 } };
-    ck_assert(!terms_init(&terms, 10, 2, 20, runs, 3));
+    const struct raft_term_range ranges[] = { { 11, 3 }, { 14, 4 }, { 15, 7 } };
+    ck_assert(!terms_init(&terms, 10, 2, 20, ranges, 3));
     ck_assert_uint_eq(terms_at(&terms, 9), 0);
     ck_assert_uint_eq(terms_at(&terms, 10), 2); /* the base's term is known, for prev_term */
     ck_assert_uint_eq(terms_at(&terms, 11), 3);
@@ -62,8 +62,8 @@ TEST(the_index_to_term_map_is_compacted_within_and_between_terms)
         ck_assert_uint_eq(terms.last, 9);
         ck_assert_uint_eq(terms_last(&terms), 8);
     }
-    const struct raft_run runs[] = { { 11, 2 }, { 13, 4 } }; /* base within a term */
-    terms_init(&terms, 10, 2, 14, runs, 2);
+    const struct raft_term_range ranges[] = { { 11, 2 }, { 13, 4 } }; /* base within a term */
+    terms_init(&terms, 10, 2, 14, ranges, 2);
     ck_assert_uint_eq(terms_at(&terms, 12), 2);
 }
 
@@ -126,31 +126,32 @@ TEST(the_index_to_term_map_agrees_with_an_array)
 TEST(a_full_index_to_term_map_drops_its_oldest_terms)
 {
     terms_init(&terms, 0, 0, 0, NULL, 0);
-    for (raft_term term = 1; term <= RAFT_RUNS_MAX; term++)
+    for (raft_term term = 1; term <= RAFT_TERM_RANGES_MAX; term++)
         ck_assert(!terms_append(&terms, term, 2));
     ck_assert_uint_eq(terms.base, 0);
-    ck_assert(!terms_append(&terms, RAFT_RUNS_MAX, 1));
-    for (raft_term term = RAFT_RUNS_MAX + 1; term <= 3 * RAFT_RUNS_MAX; term++)
+    ck_assert(!terms_append(&terms, RAFT_TERM_RANGES_MAX, 1));
+    for (raft_term term = RAFT_TERM_RANGES_MAX + 1; term <= 3 * RAFT_TERM_RANGES_MAX; term++)
         ck_assert(terms_append(&terms, term, 1));
-    ck_assert_uint_eq(terms_last(&terms), 3 * RAFT_RUNS_MAX);
-    ck_assert_uint_eq(terms.last, 2 * RAFT_RUNS_MAX + 1 + 2 * RAFT_RUNS_MAX);
-    ck_assert_uint_eq(terms.base, terms.last - RAFT_RUNS_MAX);
-    for (raft_index i = 0; i <= RAFT_RUNS_MAX; i++)
-        ck_assert_uint_eq(terms_at(&terms, terms.last - i), 3 * RAFT_RUNS_MAX - i);
+    ck_assert_uint_eq(terms_last(&terms), 3 * RAFT_TERM_RANGES_MAX);
+    ck_assert_uint_eq(terms.last, 2 * RAFT_TERM_RANGES_MAX + 1 + 2 * RAFT_TERM_RANGES_MAX);
+    ck_assert_uint_eq(terms.base, terms.last - RAFT_TERM_RANGES_MAX);
+    for (raft_index i = 0; i <= RAFT_TERM_RANGES_MAX; i++)
+        ck_assert_uint_eq(terms_at(&terms, terms.last - i), 3 * RAFT_TERM_RANGES_MAX - i);
     ck_assert_uint_eq(terms_at(&terms, terms.base - 1), 0);
     ck_assert_uint_eq(terms_find(&terms, terms.last, 5), terms.base);
 }
 
 TEST(the_index_to_term_map_keeps_the_newest_terms_on_overflow)
 {
-    static struct raft_run runs[RAFT_RUNS_MAX + 10];
-    for (uint32_t i = 0; i < RAFT_RUNS_MAX + 10; i++)
-        runs[i] = (struct raft_run){ 1 + 3 * (raft_index)i, i + 1 };
-    ck_assert(terms_init(&terms, 0, 0, 3 * (RAFT_RUNS_MAX + 10), runs, RAFT_RUNS_MAX + 10));
+    static struct raft_term_range ranges[RAFT_TERM_RANGES_MAX + 10];
+    for (uint32_t i = 0; i < RAFT_TERM_RANGES_MAX + 10; i++)
+        ranges[i] = (struct raft_term_range){ 1 + 3 * (raft_index)i, i + 1 };
+    ck_assert(terms_init(&terms, 0, 0, 3 * (RAFT_TERM_RANGES_MAX + 10), ranges,
+                         RAFT_TERM_RANGES_MAX + 10));
     ck_assert_uint_eq(terms.base, 30);
     ck_assert_uint_eq(terms_at(&terms, 30), 10);
     ck_assert_uint_eq(terms_at(&terms, 31), 11);
-    ck_assert_uint_eq(terms_last(&terms), RAFT_RUNS_MAX + 10);
+    ck_assert_uint_eq(terms_last(&terms), RAFT_TERM_RANGES_MAX + 10);
 }
 
 TEST(quorum_is_the_highest_value_reached_by_a_majority)

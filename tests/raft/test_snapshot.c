@@ -558,13 +558,13 @@ TEST(a_server_awaiting_a_snapshot_votes_campaigns_and_accepts_appends)
     fixture_fini(&f);
 }
 
-/* A term index that has dropped terms (RAFT_RUNS_MAX), too, begins behind its base. */
+/* A term index that has dropped terms (RAFT_TERM_RANGES_MAX), too, begins behind its base. */
 TEST(a_follower_older_than_the_oldest_tracked_term_gets_a_snapshot)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 0, 0, 0, NO_TERMS);
     raft_index last = 0;
-    for (raft_term term = 1; term <= RAFT_RUNS_MAX + 10; term++) {
+    for (raft_term term = 1; term <= RAFT_TERM_RANGES_MAX + 10; term++) {
         fixture_append(&f, 2, term, last, last == 0 ? 0 : term - 1, TERMS(term), 0);
         last++;
     }
@@ -588,11 +588,11 @@ TEST(a_snapshot_that_ends_before_the_oldest_tracked_term_is_refused)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 0, 0, 0, NO_TERMS);
-    for (raft_term term = 1; term <= RAFT_RUNS_MAX + 10; term++)
+    for (raft_term term = 1; term <= RAFT_TERM_RANGES_MAX + 10; term++)
         fixture_append(&f, 2, term, term - 1, term - 1, TERMS(term), 0);
     ck_assert_int_eq(fixture_installed(&f, 9, 9), RAFT_INVALID); /* base is 10 */
     ck_assert_int_eq(fixture_installed(&f, 10, 10), RAFT_OK);
     ck_assert(f.u.save.keep);
-    ck_assert_uint_eq(raft_last_index(f.raft), RAFT_RUNS_MAX + 10);
+    ck_assert_uint_eq(raft_last_index(f.raft), RAFT_TERM_RANGES_MAX + 10);
     fixture_fini(&f);
 }

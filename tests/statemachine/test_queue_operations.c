@@ -167,7 +167,7 @@ TEST(the_read_limit_lets_a_pop_skip_almost_500000_claimed_jobs)
     set_many(&m, "q/", 2);
     for (int n_claimed = 0; n_claimed < 2; n_claimed++) {
         work_of(&m, op_claim("q/", "c/"), EXPENSIVE_READS);
-        read_left[n_claimed] = m.sm->run->read_left;
+        read_left[n_claimed] = m.sm->program->read_left;
     }
     ck_assert_int_eq(PROGRAM_READ_MAX / (read_left[0] - read_left[1]), 500000);
     machine_fini(&m);
@@ -258,8 +258,8 @@ static struct blob *random_queue_command(uint64_t *seed)
 
 /* Continues the test of whether the queue q/ has `jobs` free jobs, as for a batch that waits.
  * Returns true when the test has ended. */
-static bool test_for_jobs(struct machine *m, struct program_run *run, uint64_t jobs, uint64_t work,
-                          enum err *verdict)
+static bool test_for_jobs(struct machine *m, struct program_state *program, uint64_t jobs,
+                          uint64_t work, enum err *verdict)
 {
     const struct kv_op pop = { KV_POP,           SCOPE_PREFIX,
                                slice_text("q/"), .to = slice_text("c/"),
@@ -268,7 +268,7 @@ static bool test_for_jobs(struct machine *m, struct program_run *run, uint64_t j
     struct blob *command = command_encode_must_be_ready(blob_slice(plain), true);
     struct command_result result;
     bool done;
-    ck_assert_int_eq(statemachine_query(m->sm, run, blob_slice(command), &work, &result, &done),
+    ck_assert_int_eq(statemachine_query(m->sm, program, blob_slice(command), &work, &result, &done),
                      OK);
     *verdict = result.err;
     blob_unref(command);
@@ -279,25 +279,25 @@ static bool test_for_jobs(struct machine *m, struct program_run *run, uint64_t j
 TEST(the_test_of_a_waiting_pop_jumps_over_claimed_jobs)
 {
     enum { CLAIMS = 5000, LITTLE_WORK = CLAIMS / 4 };
-    struct program_run *run = program_run_new();
+    struct program_state *program = program_state_new();
     struct machine m;
     enum err verdict;
     start(&m);
     set_many(&m, "q/", CLAIMS);
     set_many(&m, "c/q/", CLAIMS);
-    ck_assert(test_for_jobs(&m, run, 1, UINT32_MAX, &verdict) && verdict == ERR_NOT_READY);
-    ck_assert(test_for_jobs(&m, run, 1, LITTLE_WORK, &verdict) && verdict == ERR_NOT_READY);
+    ck_assert(test_for_jobs(&m, program, 1, UINT32_MAX, &verdict) && verdict == ERR_NOT_READY);
+    ck_assert(test_for_jobs(&m, program, 1, LITTLE_WORK, &verdict) && verdict == ERR_NOT_READY);
     created_by(&m, op_append("q/"));
-    ck_assert(test_for_jobs(&m, run, 1, LITTLE_WORK, &verdict) && verdict == OK);
-    ck_assert(test_for_jobs(&m, run, 2, LITTLE_WORK, &verdict) && verdict == ERR_NOT_READY);
-    program_run_free(run);
+    ck_assert(test_for_jobs(&m, program, 1, LITTLE_WORK, &verdict) && verdict == OK);
+    ck_assert(test_for_jobs(&m, program, 2, LITTLE_WORK, &verdict) && verdict == ERR_NOT_READY);
+    program_state_free(program);
     machine_fini(&m);
 }
 
 TEST(the_claim_cache_changes_neither_results_nor_the_counted_reads)
 {
     struct machine cached, plain;
-    struct program_run *waiting = program_run_new();
+    struct program_state *waiting = program_state_new();
     uint64_t awaited_jobs = 1;
     enum err verdict;
     uint64_t seed = 1;
@@ -322,13 +322,13 @@ TEST(the_claim_cache_changes_neither_results_nor_the_counted_reads)
             awaited_jobs = 1 + (uint64_t)i % 5;
         machine_apply(&cached, blob_ref(command));
         machine_apply(&plain, command);
-        ck_assert_int_eq(cached.sm->run->read_left, plain.sm->run->read_left);
+        ck_assert_int_eq(cached.sm->program->read_left, plain.sm->program->read_left);
         ck_assert_uint_eq(statemachine_digest(cached.sm), statemachine_digest(plain.sm));
         if (i % 500 == 0)
             machine_flush(&cached);
     }
     ck_assert_uint_eq(cached.sm->mvcc.claims.n, CLAIM_CACHE_QUEUES_MAX);
-    program_run_free(waiting);
+    program_state_free(waiting);
     machine_fini(&cached);
     machine_fini(&plain);
 }

@@ -373,7 +373,7 @@ struct state_change unset_text(enum state_table table, const char *key)
 struct walk {
     raft_index next;
     char terms[256]; /* as in expect_log */
-    raft_term run_term;
+    raft_term range_term;
     unsigned run_length;
 };
 
@@ -382,7 +382,7 @@ static void walk_end_run(struct walk *walk)
     size_t used = strlen(walk->terms);
     if (walk->run_length > 0)
         snprintf(walk->terms + used, sizeof walk->terms - used, "%s%llu*%u", used ? " " : "",
-                 (unsigned long long)walk->run_term, walk->run_length);
+                 (unsigned long long)walk->range_term, walk->run_length);
     walk->run_length = 0;
 }
 
@@ -395,9 +395,9 @@ static bool walk_entry(void *arg, raft_index index, struct slice bytes)
     for (size_t i = 0; i < record.payload.size; i++)
         ck_assert_uint_eq(((const unsigned char *)record.payload.data)[i],
                           (unsigned char)(index * 31 + record.term * 7 + i));
-    if (record.term != walk->run_term)
+    if (record.term != walk->range_term)
         walk_end_run(walk);
-    walk->run_term = record.term;
+    walk->range_term = record.term;
     walk->run_length++;
     walk->next++;
     return true;
@@ -420,15 +420,15 @@ void expect_log(struct harness *h, raft_index first, const char *terms)
     ck_assert_int_eq(h->log->ops->boot(h->log, &boot), OK);
     struct walk found = { .next = first };
     ck_assert_uint_eq(boot.last, walk.next - 1);
-    for (uint32_t i = 0; i < boot.n_runs; i++) {
-        raft_index end = i + 1 < boot.n_runs ? boot.runs[i + 1].first : boot.last + 1;
-        raft_index from = boot.runs[i].first > first ? boot.runs[i].first : first;
-        found.run_term = boot.runs[i].term;
+    for (uint32_t i = 0; i < boot.n_ranges; i++) {
+        raft_index end = i + 1 < boot.n_ranges ? boot.ranges[i + 1].first : boot.last + 1;
+        raft_index from = boot.ranges[i].first > first ? boot.ranges[i].first : first;
+        found.range_term = boot.ranges[i].term;
         found.run_length = end > from ? (unsigned)(end - from) : 0;
         walk_end_run(&found);
     }
     ck_assert_str_eq(found.terms, terms);
-    free(boot.runs);
+    free(boot.ranges);
 }
 
 void expect_bounds(struct harness *h, raft_index base, raft_term base_term, raft_index last)
@@ -439,7 +439,7 @@ void expect_bounds(struct harness *h, raft_index base, raft_term base_term, raft
     ck_assert_uint_eq(boot.base_term, base_term);
     ck_assert_uint_eq(boot.first, base + 1);
     ck_assert_uint_eq(boot.last, last);
-    free(boot.runs);
+    free(boot.ranges);
 }
 
 void expect_slice(struct slice bytes, const char *text)

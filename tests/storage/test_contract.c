@@ -21,8 +21,8 @@ LOOP_TEST(a_new_log_is_empty, 0, KINDS)
     ck_assert_uint_eq(boot.term, 0);
     ck_assert_uint_eq(boot.vote, 0);
     ck_assert_uint_gt(boot.first, boot.last);
-    ck_assert_uint_eq(boot.n_runs, 0);
-    free(boot.runs);
+    ck_assert_uint_eq(boot.n_ranges, 0);
+    free(boot.ranges);
     expect_log(&h, 1, "");
     harness_fini(&h);
 }
@@ -98,7 +98,7 @@ LOOP_TEST(term_and_vote_survive_and_can_be_read_as_text, 0, KINDS)
     struct log_boot boot;
     ck_assert_int_eq(h.log->ops->boot(h.log, &boot), OK);
     ck_assert(boot.term == 18446744073709551615u && boot.vote == 0xfedcba9876543210);
-    free(boot.runs);
+    free(boot.ranges);
     expect_log(&h, 1, "7*1");
     expect_meta(&h, "term", "18446744073709551615");
     expect_meta(&h, "vote", "fedcba9876543210");

@@ -173,7 +173,7 @@ static void check_log(struct harness *h, unsigned applied, unsigned phase)
     struct log_boot boot;
     char row[META_TEXT_MAX];
     EXPECT(h->log->ops->boot(h->log, &boot) == OK);
-    free(boot.runs);
+    free(boot.ranges);
     bool installing = h->log->ops->meta_get(h->log, "install", row) == OK;
     EXPECT(boot.base <= applied);
     EXPECT(installing == (boot.base == NEW));
@@ -377,7 +377,7 @@ static void verify_defrag(const char *dir, unsigned phase)
     char path[128];
     open_at(&h, dir);
     EXPECT(h.log->ops->boot(h.log, &boot) == OK);
-    free(boot.runs);
+    free(boot.ranges);
     EXPECT(boot.term == 2 && boot.vote == 7 && boot.base == TRIMMED);
     EXPECT(boot.last == ENTRIES + 1 || (boot.last == ENTRIES && phase < ENTRY_ADDED));
     expect_log(&h, TRIMMED + 1, boot.last == ENTRIES ? "2*17" : "2*18");

@@ -23,7 +23,7 @@ static void expect_last(raft_index last)
     struct log_boot boot;
     ck_assert_int_eq(h.log->ops->boot(h.log, &boot), OK);
     ck_assert_uint_eq(boot.last, last);
-    free(boot.runs);
+    free(boot.ranges);
 }
 
 TEST(a_paused_memory_disk_completes_writes_one_by_one)

@@ -263,7 +263,7 @@ static unsigned verify_log(const struct workload *work, const struct crash_share
     struct log_model *model = memory_new(sizeof *model);
     char mark[META_TEXT_MAX];
     ck_assert_int_eq(log->ops->boot(log, &found->boot), OK);
-    free(found->boot.runs);
+    free(found->boot.ranges);
     enum err err = log->ops->read(log, 1, note_entry, found);
     ck_assert(err == OK || (err == ERR_NOT_FOUND && found->boot.last == 0));
     if (log->ops->meta_get(log, "mark", mark) == OK)

@@ -29,7 +29,7 @@ struct target {
     bool leads;
 };
 
-struct run {
+struct defrag_session {
     struct session *session;
     bool json;
     struct target targets[HOLDFAST_NODES_MAX];
@@ -40,26 +40,26 @@ struct run {
 
 /* Adds a node's failure to the JSON report, which is printed at the end as one document for all
  * nodes. */
-static void record_failure(struct run *run, const char *url, const char *message)
+static void record_failure(struct defrag_session *defrag, const char *url, const char *message)
 {
-    json_open(&run->report, NULL, '{');
-    json_text(&run->report, "node", url);
-    json_text(&run->report, "error", message);
-    json_close(&run->report, '}');
+    json_open(&defrag->report, NULL, '{');
+    json_text(&defrag->report, "node", url);
+    json_text(&defrag->report, "error", message);
+    json_close(&defrag->report, '}');
 }
 
-static void fail(struct run *run, const char *url, struct holdfast_result *result)
+static void fail(struct defrag_session *defrag, const char *url, struct holdfast_result *result)
 {
-    record_failure(run, url, result->message);
+    record_failure(defrag, url, result->message);
     fprintf(stderr, "%s: failed\n", url);
-    run->status = client_fail(run->session, result);
+    defrag->status = client_fail(defrag->session, result);
 }
 
-static void skip(struct run *run, const char *url, const char *why)
+static void skip(struct defrag_session *defrag, const char *url, const char *why)
 {
-    record_failure(run, url, why);
+    record_failure(defrag, url, why);
     fprintf(stderr, "%s: skipped, because %s; see: holdfast doctor\n", url, why);
-    run->status = COMMAND_NO_CLUSTER;
+    defrag->status = COMMAND_NO_CLUSTER;
 }
 
 static bool is_hung(const struct holdfast_result *info, const char *id)
@@ -76,7 +76,7 @@ static bool is_hung(const struct holdfast_result *info, const char *id)
 
 /* Adds the visited node to the nodes to defragment, unless it has not answered: a defrag request to
  * an unresponsive node would wait for an hour. */
-static void add_target(struct run *run, const struct holdfast_result *info,
+static void add_target(struct defrag_session *defrag, const struct holdfast_result *info,
                        const struct visit *visit)
 {
     const struct holdfast_result *result = visit->status;
@@ -84,35 +84,35 @@ static void add_target(struct run *run, const struct holdfast_result *info,
     if (result->error != HOLDFAST_OK) {
         char why[HOLDFAST_MESSAGE_MAX + 32];
         snprintf(why, sizeof why, "it does not answer (%s)", result->message);
-        skip(run, url, why);
-        run->status = (int)client_status_of(result);
+        skip(defrag, url, why);
+        defrag->status = (int)client_status_of(result);
         return;
     }
     bool is_new = true; /* Two URLs can lead to the same node, so compare the ids. */
-    for (size_t i = 0; i < run->n; i++)
-        is_new = is_new && strcmp(run->targets[i].id, result->status->id) != 0;
+    for (size_t i = 0; i < defrag->n; i++)
+        is_new = is_new && strcmp(defrag->targets[i].id, result->status->id) != 0;
     if (is_hung(info, result->status->id)) {
-        skip(run, url, "its disk does not answer");
+        skip(defrag, url, "its disk does not answer");
     } else if (is_new) {
-        struct target *target = &run->targets[run->n++];
+        struct target *target = &defrag->targets[defrag->n++];
         snprintf(target->url, sizeof target->url, "%.*s", HOLDFAST_URL_MAX - 1, url);
         snprintf(target->id, sizeof target->id, "%s", result->status->id);
         target->leads = strcmp(result->status->state, "leader") == 0;
     }
 }
 
-static void report(struct run *run, const char *url, const cJSON *response)
+static void report(struct defrag_session *defrag, const char *url, const cJSON *response)
 {
     const char *name = CELL(response, "name");
     uint64_t before = tree_number(response, "bytes_before", 0);
     uint64_t after = tree_number(response, "bytes_after", 0);
-    json_open(&run->report, NULL, '{');
-    json_text(&run->report, "node", url);
-    json_text(&run->report, "name", name);
-    json_u64(&run->report, "bytes_before", before);
-    json_u64(&run->report, "bytes_after", after);
-    json_close(&run->report, '}');
-    if (!run->json)
+    json_open(&defrag->report, NULL, '{');
+    json_text(&defrag->report, "node", url);
+    json_text(&defrag->report, "name", name);
+    json_u64(&defrag->report, "bytes_before", before);
+    json_u64(&defrag->report, "bytes_after", after);
+    json_close(&defrag->report, '}');
+    if (!defrag->json)
         printf("%s: from %s to %s\n", name, SIZE_TEXT(before), SIZE_TEXT(after));
     fflush(stdout);
 }
@@ -149,26 +149,26 @@ static void *show_progress(void *arg)
 
 /* Defragments one node, and reports the result.  Returns false if the node may still be
  * defragmenting, in which case the next node must not begin. */
-static bool defragment(struct run *run, const char *url)
+static bool defragment(struct defrag_session *defrag, const char *url)
 {
-    struct holdfast_call call = run->session->call;
+    struct holdfast_call call = defrag->session->call;
     call.node = url;
-    struct monitor monitor = { .db = run->session->db, .call = call };
+    struct monitor monitor = { .db = defrag->session->db, .call = call };
     monitor.call.timeout_ms = STATUS_TIMEOUT_MS;
     pthread_t thread;
     bool shows =
         isatty(STDERR_FILENO) && thread_start(&thread, "progress", show_progress, &monitor);
-    struct holdfast_result *result = holdfast_defrag(run->session->db, &call);
+    struct holdfast_result *result = holdfast_defrag(defrag->session->db, &call);
     monitor.stop = true;
     if (shows)
         pthread_join(thread, NULL);
     if (result->error != HOLDFAST_OK) {
         bool refused = result->http_status != 0 && result->error != HOLDFAST_OVERLOADED;
-        fail(run, url, result);
+        fail(defrag, url, result);
         return refused;
     }
     cJSON *response = cJSON_ParseWithLength(result->json.data, result->json.size);
-    report(run, url, response);
+    report(defrag, url, response);
     cJSON_Delete(response);
     holdfast_result_free(result);
     return true;
@@ -177,51 +177,52 @@ static bool defragment(struct run *run, const char *url)
 /* Defragments the leader if `leader` is true, and otherwise all other nodes, one at a time.
  * Returns false if a node may still be defragmenting after an error, in which case no other node
  * may start. */
-static bool defragment_group(struct run *run, bool leader)
+static bool defragment_group(struct defrag_session *defrag, bool leader)
 {
-    for (size_t i = 0; i < run->n; i++)
-        if (run->targets[i].leads == leader && !defragment(run, run->targets[i].url))
+    for (size_t i = 0; i < defrag->n; i++)
+        if (defrag->targets[i].leads == leader && !defragment(defrag, defrag->targets[i].url))
             return false;
     return true;
 }
 
-static void defragment_all(struct run *run)
+static void defragment_all(struct defrag_session *defrag)
 {
-    if (defragment_group(run, false))
-        defragment_group(run, true);
+    if (defragment_group(defrag, false))
+        defragment_group(defrag, true);
 }
 
-static void add_member(struct run *run, const struct holdfast_result *info,
+static void add_member(struct defrag_session *defrag, const struct holdfast_result *info,
                        const struct visits *visits, const struct holdfast_member *member)
 {
     const struct visit *found = visits_find(visits, info, member);
     const struct visit *advertised = visits_at(visits, member->http_addr);
     if (found != NULL)
-        add_target(run, info, found);
+        add_target(defrag, info, found);
     else if (member->http_addr[0] == '\0') /* A member announces it only when it has joined. */
-        skip(run, member->raft_addr, "it has not joined the cluster yet");
+        skip(defrag, member->raft_addr, "it has not joined the cluster yet");
     else if (advertised == NULL)
-        skip(run, member->raft_addr, "it advertises a loopback address; run this on its machine");
+        skip(defrag, member->raft_addr,
+             "it advertises a loopback address; run this on its machine");
     else if (advertised->status->error == HOLDFAST_OK)
-        skip(run, advertised->url, VISIT_STRANGER);
+        skip(defrag, advertised->url, VISIT_STRANGER);
     else
-        add_target(run, info, advertised);
+        add_target(defrag, info, advertised);
 }
 
 /* Chooses the nodes to defragment.  Normally these are the members that the cluster lists in
  * `info`, except witnesses.  The client's own list of endpoints would be a poor default, because it
  * may include addresses where no node runs.  --only-endpoints selects that list anyway. */
-static void find_targets(struct run *run, const struct holdfast_result *info)
+static void find_targets(struct defrag_session *defrag, const struct holdfast_result *info)
 {
     struct visits visits;
-    client_visit_nodes(run->session, info, &visits);
-    if (run->session->connect.only_endpoints) {
+    client_visit_nodes(defrag->session, info, &visits);
+    if (defrag->session->connect.only_endpoints) {
         for (size_t i = 0; i < visits.n; i++)
-            add_target(run, info, &visits.at[i]);
+            add_target(defrag, info, &visits.at[i]);
     } else {
         for (size_t i = 0; i < info->n_members; i++)
             if (strcmp(info->members[i].role, "witness") != 0)
-                add_member(run, info, &visits, &info->members[i]);
+                add_member(defrag, info, &visits, &info->members[i]);
     }
     visits_fini(&visits);
 }
@@ -232,19 +233,21 @@ int client_defrag(struct session *session, int argc, char **argv)
     struct holdfast_result *info = holdfast_info(session->db, &session->call);
     if (info->error != HOLDFAST_OK)
         return client_fail(session, info);
-    struct run run = { .session = session, .json = session->flags.json, .status = COMMAND_OK };
+    struct defrag_session defrag = { .session = session,
+                                     .json = session->flags.json,
+                                     .status = COMMAND_OK };
     /* With --output=json, client_fail would print a separate JSON document for each failed node.
-     * Prevent that, because the failures go into the single document `run.report`. */
+     * Prevent that, because the failures go into the single document `defrag.report`. */
     session->flags.json = false;
-    json_init_object(&run.report);
-    json_open(&run.report, "nodes", '[');
-    find_targets(&run, info);
+    json_init_object(&defrag.report);
+    json_open(&defrag.report, "nodes", '[');
+    find_targets(&defrag, info);
     holdfast_result_free(info);
-    defragment_all(&run);
-    json_close(&run.report, ']');
-    if (run.json)
-        json_print_object(&run.report, stdout);
+    defragment_all(&defrag);
+    json_close(&defrag.report, ']');
+    if (defrag.json)
+        json_print_object(&defrag.report, stdout);
     else
-        json_fini(&run.report);
-    return run.status;
+        json_fini(&defrag.report);
+    return defrag.status;
 }

@@ -72,7 +72,7 @@ struct latency {
     /* The amount to subtract from latency_page_wait_us(), the event loop's total wait for the disk,
      * to get only the recent waits.  decay() raises this amount every second. */
     uint64_t forgotten_us;
-    /* The time of the next run of decay().  That function lets old measurements fade: it reduces
+    /* The time of the next call of decay().  That function lets old measurements fade: it reduces
      * `peak_write_ms`, `peak_wait_us` and the total of the recent disk waits. */
     uint64_t decay_ms;
     /* The event loop's total wait for disk pages (latency_page_wait_us), as of the previous loop

@@ -20,8 +20,8 @@ bool receipt_directory_key(const struct node *node, unsigned char key[DIRECTORY_
 /* Call with each append reply that this node sends.  If the reply acknowledges entries, also sends
  * the leader a receipt. */
 void receipt_send(struct node *node, const struct raft_msg *reply);
-/* Call at startup.  Stops the node if an earlier run found that the node has lost acknowledged log
- * entries.  Also loads or creates the data directory's secret key, which signs the receipts. */
+/* Call at startup.  Stops the node if an earlier process found that the node has lost acknowledged
+ * log entries.  Also loads or creates the data directory's secret key, which signs the receipts. */
 void lost_load(struct node *node);
 /* Call after each finished log write.  This function acts on two kinds of `job`:
  *   - The job has saved a note that this node lost acknowledged entries.  The node now stops, and

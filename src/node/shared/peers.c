@@ -150,14 +150,14 @@ void peers_greet_all(struct node *node)
 /* Returns true if `peer` has already sent the request with the id `request`.  Otherwise records the
  * id.
  *
- * The high 32 bits of an id are random, and identify one *run* of the peer, from a start to the
- * next restart.  The low bits are a counter.  Within a run, requests arrive in order, so it is
- * enough to keep the run's last id.  We do so for several runs, because requests of an old run can
- * arrive after those of a new one. */
+ * The high 32 bits of an id are random, and identify one process of the peer, from a start to the
+ * next restart.  The low bits are a counter.  Within a process, requests arrive in order, so it is
+ * enough to keep the process's last id.  We do so for several processes, because requests of an old
+ * process can arrive after those of a new one. */
 bool peers_is_duplicate(struct peer *peer, uint64_t request)
 {
-    enum { RUNS = sizeof peer->last_requests / sizeof peer->last_requests[0] };
-    for (uint32_t i = 0; i < RUNS; i++) {
+    enum { PROCESSES = sizeof peer->last_requests / sizeof peer->last_requests[0] };
+    for (uint32_t i = 0; i < PROCESSES; i++) {
         bool is_same_run = peer->last_requests[i] >> 32 == request >> 32;
         if (!is_same_run)
             continue;
@@ -166,8 +166,8 @@ bool peers_is_duplicate(struct peer *peer, uint64_t request)
         peer->last_requests[i] = request;
         return false;
     }
-    peer->last_requests[peer->n_runs % RUNS] = request;
-    peer->n_runs++;
+    peer->last_requests[peer->n_processes % PROCESSES] = request;
+    peer->n_processes++;
     return false;
 }
 

@@ -64,10 +64,11 @@ struct peer {
      * on, addresses in the replicated state no longer overwrite `raft_addr`. */
     bool moved;
     /* For detecting duplicate requests (peers_is_duplicate).  The upper 32 bits of a request id
-     * identify one run of the peer, and change when the peer restarts.  The lower 32 bits count up.
-     * The array has the highest id received from each recent run. */
+     * identify one process of the peer, and change when the peer restarts.  The lower 32 bits count
+     * up. The array has the highest id received from each recent process. */
     uint64_t last_requests[8];
-    uint32_t n_runs; /* How many elements were ever added to the ring buffer `last_requests`. */
+    uint32_t
+        n_processes; /* How many elements were ever added to the ring buffer `last_requests`. */
 
     /* If outbox.c could send the peer only some of the entries of the last append, this is the
      * index of the last entry that it sent.  Otherwise it is 0. */

@@ -1,5 +1,5 @@
 /* backup_entries.c - answers a backup client's request for applied log entries.  The reply is a
- * block: a header and a run of consecutive entries (entry_block.h).
+ * block: a header and a sequence of consecutive entries (entry_block.h).
  *
  * Each request gets a fixed amount of processor time.  The block ends when that time is spent, or
  * when the block is full, and the client then asks for the rest. */

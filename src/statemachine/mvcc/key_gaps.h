@@ -2,8 +2,8 @@
  *
  * A deleted key stays in the write buffer as a tombstone until the next flush, and a scan has to
  * step over each tombstone.  After 1,000 pops from a queue, each further pop would take 1,000
- * steps.  So the first scan over a long run of tombstones records the run as a *gap*, and later
- * scans jump to the gap's end:
+ * steps.  So the first scan over a long sequence of tombstones records the sequence as a *gap*, and
+ * later scans jump to the gap's end:
  *
  *     the table     a  (b) (c) (d) (e)  f           parentheses mark tombstones
  *     the gaps          b ------------- f           no row lies strictly between b and f

@@ -102,7 +102,7 @@ struct walk {
     /* The current key and its row.  They are not valid once `ended` is set. */
     struct slice key, row;
     /* True if a write buffer marks the current key as deleted, so the key has no row.  The iterator
-     * does not skip deleted keys, so that the caller can pause within a long run of them. */
+     * does not skip deleted keys, so that the caller can pause within a long sequence of them. */
     bool is_tombstone;
 
     /* Only tables.c uses the remaining fields, except that callers may read `table` and `range`. */

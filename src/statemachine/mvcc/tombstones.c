@@ -4,9 +4,9 @@
  * Each node flushes its write buffer at different times, and so has different tombstones.  If they
  * counted, a transaction could fail on one node and succeed on another.
  *
- * Nothing limits how many tombstones a scan meets, so skipping them has to be cheap.  A long run of
- * tombstones is scanned once and then remembered as an empty range, which later scans jump over
- * (key_gaps.h). */
+ * Nothing limits how many tombstones a scan meets, so skipping them has to be cheap.  A long
+ * sequence of tombstones is scanned once and then remembered as an empty range, which later scans
+ * jump over (key_gaps.h). */
 #include <statemachine/mvcc/tombstones.h>
 
 #include <base/blob.h>
@@ -15,7 +15,7 @@
 #include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/work.h>
 
-/* The jump over a gap costs one lookup, so a run of deleted keys is recorded as a gap only if
+/* The jump over a gap costs one lookup, so a sequence of deleted keys is recorded as a gap only if
  * stepping through it cost at least that much. */
 enum { GAP_WORK_MIN = WORK_LOOKUP };
 

@@ -15,14 +15,14 @@
 
 enum { PADDING_CHARACTER_MAX = 4 }; /* The most bytes that padding_character returns. */
 
-/* A filter for mvcc_list that puts the first key into run->page, and ends the listing there. */
+/* A filter for mvcc_list that puts the first key into program->page, and ends the listing there. */
 static enum err on_first_key(const void *arg, struct slice key, struct version *version,
                              enum list_choice *choice)
 {
     const struct step *step = arg;
     enum err err = operation_on_listed_key(step, key, version, choice);
     if (*choice == LIST_ADD) {
-        encoded_items_add(&step->run->page.items, &(struct kv_item){ .key = key });
+        encoded_items_add(&step->program->page.items, &(struct kv_item){ .key = key });
         *choice = LIST_STOP;
     }
     return err;
@@ -38,8 +38,8 @@ static enum err on_first_key(const void *arg, struct slice key, struct version *
 static struct slice appended_key(const struct step *step, struct slice padding, char *buf)
 {
     char *suffix = slice_copy(slice_copy(buf, step->op->key), padding);
-    snprintf(suffix, APPEND_SUFFIX_SIZE + 1, "%020" PRIu64 "-%05u", step->run->revision + 1,
-             (uint16_t)step->run->next);
+    snprintf(suffix, APPEND_SUFFIX_SIZE + 1, "%020" PRIu64 "-%05u", step->program->revision + 1,
+             (uint16_t)step->program->next);
     return slice_of(buf, (size_t)(suffix - buf) + APPEND_SUFFIX_SIZE);
 }
 
@@ -100,14 +100,14 @@ enum err append_run(const struct step *step)
     char buf[KEY_SIZE_MAX + PADDING_CHARACTER_MAX + APPEND_SUFFIX_SIZE + 1];
     struct slice key = appended_key(step, slice_of(NULL, 0), buf);
     const struct list_query later = { .prefix = step->op->key, .start = key, .descending = true };
-    enum err err = step->run->is_range_unfinished
+    enum err err = step->program->is_range_unfinished
                        ? OK
                        : operation_count_read(step, WORK_LOOKUP + key_extra_work(key));
     if (err == OK)
         err = operation_list(step, later, on_first_key);
-    if (err != OK || step->run->is_range_unfinished)
+    if (err != OK || step->program->is_range_unfinished)
         return err;
-    struct slice last = operation_first_key(step->run);
+    struct slice last = operation_first_key(step->program);
     if (last.size > 0)
         key = appended_key_after(step, last, buf);
     return key.size <= KEY_SIZE_MAX ? put_create(step, key) : ERR_TOO_LARGE;

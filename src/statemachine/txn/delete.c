@@ -1,4 +1,4 @@
-/* delete.c - deletes keys one page at a time, or only hides them in a trial run. */
+/* delete.c - deletes keys one page at a time, or only hides them in a trial. */
 #include <statemachine/txn/delete.h>
 
 #include <auth/auth.h>
@@ -31,12 +31,12 @@ void delete_key(const struct step *step, struct slice key, const struct version 
     else
         mvcc_delete(&step->sm->mvcc, key, &before->row, step->work);
     leases_move(step->sm, key, before->row.lease, 0);
-    step->run->changes++;
+    step->program->changes++;
     step->result->deleted++;
 }
 
-/* Deletes the keys in `run->page`.  `of_lease` is true if they are the keys of a lease, which may
- * lie far apart, and false if they are consecutive keys of a range. */
+/* Deletes the keys in `program->page`.  `of_lease` is true if they are the keys of a lease, which
+ * may lie far apart, and false if they are consecutive keys of a range. */
 static enum err delete_page(const struct step *step, bool of_lease)
 {
     struct mvcc *mvcc = &step->sm->mvcc;
@@ -44,7 +44,7 @@ static enum err delete_page(const struct step *step, bool of_lease)
     struct version before;
     enum err err = OK;
     mvcc->tables.open.writes_adjacent_keys = !of_lease;
-    for (size_t at = 0; err == OK && encoded_items_next(&step->run->page.items, &at, &item);) {
+    for (size_t at = 0; err == OK && encoded_items_next(&step->program->page.items, &at, &item);) {
         err = mvcc_find(mvcc, mvcc_end(mvcc), item.key, &before, step->work);
         if (err == OK)
             delete_key(step, item.key, &before);
@@ -55,14 +55,14 @@ static enum err delete_page(const struct step *step, bool of_lease)
 
 enum err delete_range(const struct step *step)
 {
-    struct program_run *run = step->run;
+    struct program_state *program = step->program;
     struct list_query query = list_query_of(step->op);
     query.keys_only = true;
     query.bytes_max = STEP_LIST_BYTES;
-    list_result_continue(&run->page);
+    list_result_continue(&program->page);
     enum err err = operation_list(step, query, NULL);
-    if (run->page.more)
-        run->is_range_unfinished = true;
+    if (program->page.more)
+        program->is_range_unfinished = true;
     return err == OK ? delete_page(step, false) : err;
 }
 
@@ -82,30 +82,30 @@ static enum err delete_if_in_range(const struct step *step, struct slice key)
 
 enum err delete_simulate_range(const struct step *step)
 {
-    struct program_run *run = step->run;
+    struct program_state *program = step->program;
     size_t at = 0;
     uint64_t search_work = step->command->n / WORK_SEARCH_OPS;
     enum err err = operation_count_read(step, search_work);
     work_spend(step->work, search_work);
-    uint32_t this_op_index = run->next;
-    run->hidden[run->n_hidden] = this_op_index;
-    run->n_hidden++;
+    uint32_t this_op_index = program->next;
+    program->hidden[program->n_hidden] = this_op_index;
+    program->n_hidden++;
     for (uint32_t i = 0; err == OK && i < step->command->n; i++) {
         const struct kv_op *op = &step->command->ops[i];
-        size_t size = i < this_op_index ? run->outcome.results[i].value.size : 0;
+        size_t size = i < this_op_index ? program->outcome.results[i].value.size : 0;
         struct kv_item item;
         /* `op` is any operation of the transaction, earlier or later than the range delete.  If
-         * `op` names a key in the deleted range, really delete that key.  `run->hidden` would not
-         * hide it from a direct lookup, nor from a scan if `op` has written it. */
+         * `op` names a key in the deleted range, really delete that key.  `program->hidden` would
+         * not hide it from a direct lookup, nor from a scan if `op` has written it. */
         bool names_a_key = op->type != KV_SKIP && op->scope == SCOPE_KEY;
         if (names_a_key)
             err = delete_if_in_range(step, op->key);
         /* An earlier append may have created a queue item, and an earlier pop a claim.  Their
-         * results list those keys.  `run->hidden` hides only keys that predate the transaction, so
-         * really delete the new keys that are in the range. */
+         * results list those keys.  `program->hidden` hides only keys that predate the transaction,
+         * so really delete the new keys that are in the range. */
         bool may_have_created_key = (op->type == KV_APPEND || op->type == KV_POP) && size > 0;
         if (may_have_created_key)
-            for (struct slice items = slice_of(run->values.bytes + at, size);
+            for (struct slice items = slice_of(program->values.bytes + at, size);
                  err == OK && kv_items_next(&items, &item);)
                 err = delete_if_in_range(step, item.key);
         at += size;
@@ -115,26 +115,26 @@ enum err delete_simulate_range(const struct step *step)
 
 enum err delete_lease_keys(const struct step *step, uint64_t lease)
 {
-    struct list_result *page = &step->run->page;
-    enum err err = step->run->is_range_unfinished
+    struct list_result *page = &step->program->page;
+    enum err err = step->program->is_range_unfinished
                        ? OK
                        : leases_authorize(step->sm, lease, step->command->as, ACCESS_WRITE,
-                                          step->work, &step->run->read_left);
+                                          step->work, &step->program->read_left);
     if (err != OK)
         return err;
     list_result_continue(page);
     err = leases_list_keys(step->sm, lease, NO_ROW, STEP_LIST_BYTES, page, step->work);
-    step->run->is_range_unfinished = !page->complete || page->more;
+    step->program->is_range_unfinished = !page->complete || page->more;
     return err == OK ? delete_page(step, true) : err;
 }
 
-/* Counts the time for deleting `n` keys toward the transaction's read limit, `run->read_left`.
+/* Counts the time for deleting `n` keys toward the transaction's read limit, `program->read_left`.
  * Despite its name, that limit bounds the processor time of large deletes as well as of reads. */
 static enum err count_deletes(const struct step *step, uint64_t n)
 {
     /* The lowest cost class, NOT_EXPENSIVE, has a read limit so small that merely finding about
      * 1,000 keys uses it up.  Deleting so few keys is fast, so count nothing extra. */
-    return step->run->cost == NOT_EXPENSIVE ? OK : operation_count_read(step, WORK_DELETE * n);
+    return step->program->cost == NOT_EXPENSIVE ? OK : operation_count_read(step, WORK_DELETE * n);
 }
 
 static enum err on_key_to_delete(const void *arg, struct slice key, struct version *version,
@@ -147,7 +147,7 @@ static enum err on_key_to_delete(const void *arg, struct slice key, struct versi
 enum err delete_plan(const struct step *step)
 {
     const struct kv_op *op = step->op;
-    if (op->scope == SCOPE_KEY || step->run->cost == EXPENSIVE_READS)
+    if (op->scope == SCOPE_KEY || step->program->cost == EXPENSIVE_READS)
         return OK;
     if (step->command->type == COMMAND_PROGRAM)
         return operation_list(step, list_query_of(op), on_key_to_delete);

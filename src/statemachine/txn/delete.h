@@ -17,11 +17,12 @@ void delete_key(const struct step *step, struct slice key, const struct version 
 /* Deletes the next page of keys in the operation's range. */
 MUST_CHECK enum err delete_range(const struct step *step);
 
-/* Simulates a range delete in a trial run.  The keys in the range are treated in two ways:
+/* Simulates a range delete in a trial.  The keys in the range are treated in two ways:
  *   - Keys that the transaction looks up directly, or has written, are really deleted.  The
  *     rollback at the end of the trial restores them.
- *   - All other keys stay stored, and are only hidden.  The delete joins the list `run->hidden`,
- *     and later scans skip the keys that a listed delete covers (operation_is_hidden).
+ *   - All other keys stay stored, and are only hidden.  The delete joins the list
+ * `program->hidden`, and later scans skip the keys that a listed delete covers
+ * (operation_is_hidden).
  *
  * Hiding is not enough for the first group, because it affects only scans, and only keys that
  * predate the transaction. */

@@ -22,14 +22,14 @@ static enum err check_condition(const struct step *step, const struct version *v
     bool holds = op->condition == CONDITION_EXISTS ? version != NULL : op->revision == revision;
     if (op->condition == CONDITION_NONE || holds)
         return OK;
-    step->run->outcome.failed_revision = revision;
+    step->program->outcome.failed_revision = revision;
     return ERR_CONDITION_FAILED;
 }
 
 static enum err run_on_key(const struct step *step)
 {
     const struct kv_op *op = step->op;
-    struct kv_position view = operation_view(step->run);
+    struct kv_position view = operation_view(step->program);
     struct version found;
     enum err err = mvcc_find(&step->sm->mvcc, view, op->key, &found, step->work);
     struct version *version = err == OK ? &found : NULL;
@@ -73,9 +73,10 @@ enum err dispatch_run(const struct step *step)
         return run_on_key(step);
     if (op->type == KV_APPEND)
         return append_run(step);
-    if (!step->run->is_range_unfinished) {
-        step->run->ranges++;
-        if (step->run->ranges > PROGRAM_RANGES_MAX || operation_count_read(step, WORK_LOOKUP) != OK)
+    if (!step->program->is_range_unfinished) {
+        step->program->ranges++;
+        if (step->program->ranges > PROGRAM_RANGES_MAX ||
+            operation_count_read(step, WORK_LOOKUP) != OK)
             return ERR_TOO_LARGE;
     }
     if (op->type == KV_GUARD)
@@ -85,7 +86,7 @@ enum err dispatch_run(const struct step *step)
     if (op->type == KV_POP)
         return pop_run(step);
     ASSERT(op->type == KV_DELETE);
-    return step->run->is_trial ? delete_simulate_range(step) : delete_range(step);
+    return step->program->is_trial ? delete_simulate_range(step) : delete_range(step);
 }
 
 enum err dispatch_plan(const struct step *step)

@@ -13,22 +13,22 @@
 enum err get_defer(const struct step *step)
 {
     uint64_t as_of = step->op->as_of;
-    if (as_of > step->run->revision)
+    if (as_of > step->program->revision)
         return ERR_OUT_OF_RANGE;
     if (as_of != 0 && as_of < step->sm->mvcc.compacted)
         return ERR_COMPACTED;
     step->result->deferred = true;
-    step->result->view = as_of != 0 ? kv_view_at(as_of) : operation_view(step->run);
+    step->result->view = as_of != 0 ? kv_view_at(as_of) : operation_view(step->program);
     return OK;
 }
 
 enum err get_key(const struct step *step, struct slice key, struct version *version)
 {
-    size_t size = step->run->values.size;
+    size_t size = step->program->values.size;
     size_t total = size + key.size + version->row.value_size;
     if (total > INLINE_BYTES_MAX && step->op->deferrable)
         return get_defer(step);
-    if (exceeds_result_limit(step->run->cost, total))
+    if (exceeds_result_limit(step->program->cost, total))
         return ERR_TOO_LARGE;
     enum err err = mvcc_read_value(&step->sm->mvcc, key, version, step->work);
     if (err == OK && step->op->type == KV_GET)
@@ -36,7 +36,7 @@ enum err get_key(const struct step *step, struct slice key, struct version *vers
     if (err != OK)
         return err;
     const struct kv_item item = version_item(key, version, true);
-    encoded_items_add(&step->run->values, &item);
+    encoded_items_add(&step->program->values, &item);
     return operation_count_result(step, size);
 }
 
@@ -61,8 +61,8 @@ static enum err on_searched_key(const void *arg, struct slice key, struct versio
 }
 
 /* Lists the keys in the range of `query` that match the pattern op->match.  If op->delimiter is
- * set, keys are grouped into folders.  The result goes to step->run->page.  Sets
- * step->run->is_range_unfinished if the time budget runs out first. */
+ * set, keys are grouped into folders.  The result goes to step->program->page.  Sets
+ * step->program->is_range_unfinished if the time budget runs out first. */
 static enum err list_searched(const struct step *step, struct list_query query)
 {
     const struct kv_op *op = step->op;
@@ -76,7 +76,7 @@ static enum err list_searched(const struct step *step, struct list_query query)
     /* Count the compilation toward the transaction's read limit only once, and not again when a
      * paused search resumes (`is_range_unfinished`).  Nodes pause at different points, but must all
      * agree on whether the transaction exceeds the limit. */
-    bool counts_compilation = searching.pattern != NULL && !step->run->is_range_unfinished;
+    bool counts_compilation = searching.pattern != NULL && !step->program->is_range_unfinished;
     enum err err =
         counts_compilation ? operation_count_read(step, pattern_compile_work(&pattern)) : OK;
     return err == OK ? operation_list(&searching, query, on_searched_key) : err;
@@ -84,20 +84,20 @@ static enum err list_searched(const struct step *step, struct list_query query)
 
 enum err get_range(const struct step *step)
 {
-    struct program_run *run = step->run;
+    struct program_state *program = step->program;
     const struct kv_op *op = step->op;
     struct list_query query = list_query_of(op);
-    size_t size = run->values.size;
+    size_t size = program->values.size;
     query.limit = (uint32_t)op->number;
-    query.value_max = returned_bytes_max(run->cost);
+    query.value_max = returned_bytes_max(program->cost);
     bool searches = kv_op_is_list(op) && (op->match.size > 0 || op->delimiter.size > 0);
     enum err err = searches ? list_searched(step, query)
                             : operation_list(step, query, operation_on_listed_key);
-    if (err != OK || run->is_range_unfinished)
+    if (err != OK || program->is_range_unfinished)
         return err;
-    if (exceeds_result_limit(run->cost, size + run->page.items.size))
+    if (exceeds_result_limit(program->cost, size + program->page.items.size))
         return ERR_TOO_LARGE;
-    step->result->more = run->page.more;
-    encoded_items_append(&run->values, encoded_items_slice(&run->page.items));
+    step->result->more = program->page.more;
+    encoded_items_append(&program->values, encoded_items_slice(&program->page.items));
     return operation_count_result(step, size);
 }

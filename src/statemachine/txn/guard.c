@@ -71,7 +71,7 @@ static enum err on_compared_key(const void *arg, struct slice key, struct versio
         err = operation_refuse_overdue(step, version);
     if (err == OK)
         err = guard_key(step, key, version);
-    step->run->range_keys++;
+    step->program->range_keys++;
     *choice = step->result->holds ? LIST_SKIP : LIST_STOP;
     return err;
 }
@@ -82,13 +82,13 @@ enum err guard_range(const struct step *step)
     bool counts = op->aspect == ASPECT_COUNT;
     enum err err = operation_list(step, list_query_of(op),
                                   counts ? operation_on_counted_key : on_compared_key);
-    if (err != OK || step->run->is_range_unfinished)
+    if (err != OK || step->program->is_range_unfinished)
         return err;
     if (counts)
-        step->result->holds = guard_holds_for_number(op, (int64_t)step->run->range_keys);
-    else if (step->run->range_keys == 0 && op->holds_if_empty)
+        step->result->holds = guard_holds_for_number(op, (int64_t)step->program->range_keys);
+    else if (step->program->range_keys == 0 && op->holds_if_empty)
         step->result->holds = true;
-    else if (step->run->range_keys == 0)
+    else if (step->program->range_keys == 0)
         return guard_test(op, NULL, &step->result->holds);
     return OK;
 }

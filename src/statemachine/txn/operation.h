@@ -6,15 +6,15 @@
  *
  * An operation returns OK, the error with which the whole transaction fails, or an error of the
  * store.  An operation on a range may handle only part of its keys in one call.  It then leaves
- * run->is_range_unfinished set, and must be called again.
+ * program->is_range_unfinished set, and must be called again.
  *
  * Reading is charged to two separate budgets, both in work units (work.h):
  *
  *   step->work       Decides when to pause and return to the event loop.  The charges may differ
  *                    between nodes, depending on what each has flushed or compacted.
- *   run->read_left   Decides when the transaction fails for reading too much.  It must fail on all
- *                    nodes or on none, so only what is the same on all nodes is charged: existing
- *                    keys and their values, but not deleted keys. */
+ *   program->read_left   Decides when the transaction fails for reading too much.  It must fail on
+ * all nodes or on none, so only what is the same on all nodes is charged: existing keys and their
+ * values, but not deleted keys. */
 #ifndef STATEMACHINE_TXN_OPERATION_H
 #define STATEMACHINE_TXN_OPERATION_H
 
@@ -23,7 +23,7 @@
 #include <base/slice.h>
 #include <statemachine/mvcc/read_costs.h>
 #include <statemachine/statemachine_reads.h>
-#include <statemachine/txn/program.h>
+#include <statemachine/txn/program_state.h>
 #include <wire/command/command_program.h>
 #include <wire/command/command_result.h>
 #include <wire/kv.h>
@@ -31,7 +31,7 @@
 /* One operation, `op`, together with the transaction that it belongs to. */
 struct step {
     struct statemachine *sm;
-    struct program_run *run;
+    struct program_state *program;
     const struct command *command;
     const struct kv_op *op;
     /* Receives the operation's result.  When the operation begins, all fields of the result except
@@ -44,17 +44,17 @@ struct step {
 
 /* Returns the position in the history at which the transaction's operations read.  A read at this
  * position sees the changes that the transaction has made so far, and nothing later. */
-static inline struct kv_position operation_view(const struct program_run *run)
+static inline struct kv_position operation_view(const struct program_state *program)
 {
-    return (struct kv_position){ run->revision + 1, run->changes };
+    return (struct kv_position){ program->revision + 1, program->changes };
 }
 
 /* Subtracts `work` from the transaction's read limit.  Returns ERR_TOO_LARGE once that limit is
  * exceeded. */
 static inline enum err operation_count_read(const struct step *step, uint64_t work)
 {
-    step->run->read_left -= (int64_t)work;
-    return step->run->read_left < 0 ? ERR_TOO_LARGE : OK;
+    step->program->read_left -= (int64_t)work;
+    return step->program->read_left < 0 ? ERR_TOO_LARGE : OK;
 }
 
 static inline enum err operation_count_key(const struct step *step, struct slice key)
@@ -72,15 +72,15 @@ MUST_CHECK enum err operation_read_value(const struct step *step, struct slice k
 MUST_CHECK enum err operation_refuse_overdue(const struct step *step,
                                              const struct version *version);
 
-/* Lists the keys of `query` into run->page, passing each key through `filter`.  If the time budget
- * runs out before the page is complete, sets run->is_range_unfinished, which makes the transaction
- * continue this operation later. */
+/* Lists the keys of `query` into program->page, passing each key through `filter`.  If the time
+ * budget runs out before the page is complete, sets program->is_range_unfinished, which makes the
+ * transaction continue this operation later. */
 MUST_CHECK enum err operation_list(const struct step *step, struct list_query query,
                                    list_filter_fn *filter);
 
-/* Call after appending to `run->values`, whose size was `old_size` before.  Updates the size of the
- * operation's result.  Fails if the transaction's results have become too large to return, or too
- * large to store under the request's idempotency key. */
+/* Call after appending to `program->values`, whose size was `old_size` before.  Updates the size of
+ * the operation's result.  Fails if the transaction's results have become too large to return, or
+ * too large to store under the request's idempotency key. */
 MUST_CHECK enum err operation_count_result(const struct step *step, size_t old_size);
 
 /* Stores the remaining time of `lease` in the operation's result, if `lease` is an own lease
@@ -93,22 +93,22 @@ bool operation_covers(const struct kv_op *range, struct slice key);
 /* Returns true if `key` is still stored, but counts as deleted by one of this transaction's range
  * deletes.  `revision` is the revision of the key's last change.
  *
- * This happens only in a trial run.  To save time, a trial run records a deleted range in
- * `run->hidden`, and leaves the range's old keys stored.
+ * This happens only in a trial.  To save time, a trial records a deleted range in
+ * `program->hidden`, and leaves the range's old keys stored.
  *
- * `run->revision` is the revision at which the transaction began.  A newer key is never hidden: the
- * transaction wrote it, and even a trial run really deletes such keys. */
+ * `program->revision` is the revision at which the transaction began.  A newer key is never hidden:
+ * the transaction wrote it, and even a trial really deletes such keys. */
 bool operation_is_hidden(const struct step *step, struct slice key, uint64_t revision);
 
 /* A filter for mvcc_list that counts each key toward the transaction's read limit. */
 MUST_CHECK enum err operation_on_listed_key(const void *arg, struct slice key,
                                             struct version *version, enum list_choice *choice);
 
-/* A filter for mvcc_list that counts the keys of a range in run->range_keys, and lists none. */
+/* A filter for mvcc_list that counts the keys of a range in program->range_keys, and lists none. */
 MUST_CHECK enum err operation_on_counted_key(const void *arg, struct slice key,
                                              struct version *version, enum list_choice *choice);
 
-/* Returns the first key of run->page, or an empty slice if the page is empty. */
-struct slice operation_first_key(const struct program_run *run);
+/* Returns the first key of program->page, or an empty slice if the page is empty. */
+struct slice operation_first_key(const struct program_state *program);
 
 #endif

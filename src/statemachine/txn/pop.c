@@ -46,7 +46,8 @@ static enum err check_claim(const struct step *step, struct slice job, bool *is_
         return OK; /* The claim's name would be too long, so this item cannot be claimed. */
     enum err err = operation_count_read(step, WORK_LOOKUP + key_extra_work(claim));
     if (err == OK)
-        err = mvcc_find(&step->sm->mvcc, operation_view(step->run), claim, &version, step->work);
+        err =
+            mvcc_find(&step->sm->mvcc, operation_view(step->program), claim, &version, step->work);
     if (err != OK && err != ERR_KEY_NOT_FOUND)
         return err;
     *is_free =
@@ -68,17 +69,17 @@ static bool belongs_to_lock(const struct step *step, struct slice key,
 static enum err on_unclaimed_key(const struct step *step, struct slice key,
                                  const struct version *version, enum list_choice *choice)
 {
-    struct program_run *run = step->run;
+    struct program_state *program = step->program;
     /* The cache records ranges in which every key is claimed, so it must not go past this one. */
-    run->uses_claim_cache = false;
+    program->uses_claim_cache = false;
     *choice = LIST_SKIP;
     if (belongs_to_lock(step, key, version))
         return OK;
     if (step->op->dry_run)
-        run->available_jobs++;
+        program->available_jobs++;
     else
-        encoded_items_add(&run->page.items, &(struct kv_item){ .key = key });
-    if (!step->op->dry_run || run->available_jobs >= step->op->number)
+        encoded_items_add(&program->page.items, &(struct kv_item){ .key = key });
+    if (!step->op->dry_run || program->available_jobs >= step->op->number)
         *choice = LIST_STOP;
     return step->op->dry_run ? OK : operation_refuse_overdue(step, version);
 }
@@ -88,20 +89,20 @@ static enum err on_queue_key(const void *arg, struct slice job, struct version *
                              enum list_choice *choice)
 {
     const struct step *step = arg;
-    struct program_run *run = step->run;
-    bool uses_cache = run->uses_claim_cache;
+    struct program_state *program = step->program;
+    bool uses_cache = program->uses_claim_cache;
     uint64_t counted = 0;
     /* `job` is a key in a queue.  The claim cache (claim_cache.h) may know that all keys from `job`
-     * up to `run->jump_to` are already taken by workers.  If so, stop the listing, and let the
-     * caller restart it after `run->jump_to`.  `counted` is what reading the skipped keys would
+     * up to `program->jump_to` are already taken by workers.  If so, stop the listing, and let the
+     * caller restart it after `program->jump_to`.  `counted` is what reading the skipped keys would
      * have cost. */
     if (uses_cache)
-        run->jump_to = claim_scan_jump(&run->claim_scan, job, &counted);
-    if (run->jump_to.size > 0) {
+        program->jump_to = claim_scan_jump(&program->claim_scan, job, &counted);
+    if (program->jump_to.size > 0) {
         *choice = LIST_STOP;
         return operation_count_read(step, counted);
     }
-    int64_t read_left_before = run->read_left;
+    int64_t read_left_before = program->read_left;
     enum err err = operation_on_listed_key(step, job, version, choice);
     bool is_free = *choice == LIST_ADD;
     if (err == OK && is_free && step->op->to.size > 0)
@@ -110,8 +111,8 @@ static enum err on_queue_key(const void *arg, struct slice job, struct version *
         return on_unclaimed_key(step, job, version, choice);
     *choice = LIST_SKIP;
     if (err == OK && uses_cache)
-        claim_scan_record(&step->sm->mvcc.claims, &run->claim_scan, step->op->key, step->op->to,
-                          job, (uint64_t)(read_left_before - run->read_left));
+        claim_scan_record(&step->sm->mvcc.claims, &program->claim_scan, step->op->key, step->op->to,
+                          job, (uint64_t)(read_left_before - program->read_left));
     return err;
 }
 
@@ -141,37 +142,37 @@ static enum err take(const struct step *step, struct slice job)
 static bool sees_latest_keys(const struct step *step)
 {
     const struct statemachine *sm = step->sm;
-    bool has_simulated_deletes = step->run->n_hidden > 0;
+    bool has_simulated_deletes = step->program->n_hidden > 0;
     if (has_simulated_deletes)
         return false;
-    bool is_log_entry = step->run == sm->run;
+    bool is_log_entry = step->program == sm->program;
     if (is_log_entry)
         return true;
-    bool reads_latest_revision = step->run->revision == sm->mvcc.revision;
-    bool is_entry_half_applied = sm->run->revision != 0 || sm->mvcc.unfinished_changes > 0;
+    bool reads_latest_revision = step->program->revision == sm->mvcc.revision;
+    bool is_entry_half_applied = sm->program->revision != 0 || sm->mvcc.unfinished_changes > 0;
     return reads_latest_revision && !is_entry_half_applied;
 }
 
 enum err pop_run(const struct step *step)
 {
     const struct kv_op *op = step->op;
-    struct program_run *run = step->run;
+    struct program_state *program = step->program;
     bool claims = op->to.size > 0;
     if (op->dry_run && op->number == 0)
         return OK;
-    if (!run->is_range_unfinished)
-        run->uses_claim_cache = claims && sees_latest_keys(step);
-    if (!run->is_range_unfinished && run->uses_claim_cache)
-        run->claim_scan = claim_scan_begin(&step->sm->mvcc.claims, op->key, op->to);
-    run->jump_to = slice_of(NULL, 0);
+    if (!program->is_range_unfinished)
+        program->uses_claim_cache = claims && sees_latest_keys(step);
+    if (!program->is_range_unfinished && program->uses_claim_cache)
+        program->claim_scan = claim_scan_begin(&step->sm->mvcc.claims, op->key, op->to);
+    program->jump_to = slice_of(NULL, 0);
     enum err err = operation_list(step, list_query_of(op), on_queue_key);
-    if (err == OK && run->jump_to.size > 0) {
-        list_result_set_last(&run->page, run->jump_to);
-        list_result_continue(&run->page);
-        run->is_range_unfinished = true;
+    if (err == OK && program->jump_to.size > 0) {
+        list_result_set_last(&program->page, program->jump_to);
+        list_result_continue(&program->page);
+        program->is_range_unfinished = true;
     }
-    if (err != OK || run->is_range_unfinished)
+    if (err != OK || program->is_range_unfinished)
         return err;
-    struct slice job = operation_first_key(run);
+    struct slice job = operation_first_key(program);
     return job.size > 0 ? take(step, job) : OK;
 }

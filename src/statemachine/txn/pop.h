@@ -11,8 +11,8 @@
  * If the pop has a key prefix in op->to, it instead creates a claim under that prefix.  For such a
  * pop, a job that already has a claim is not available.
  *
- * With `dry_run`, the pop takes nothing.  It sets run->available_jobs to the number of available
- * jobs, but stops counting at op->number. */
+ * With `dry_run`, the pop takes nothing.  It sets program->available_jobs to the number of
+ * available jobs, but stops counting at op->number. */
 MUST_CHECK enum err pop_run(const struct step *step);
 
 #endif

@@ -24,10 +24,10 @@ static enum err put(const struct step *step, struct slice key, const struct vers
     const struct index_row *old = before != NULL ? &before->row : NULL;
     struct growth growth = { 0 };
     growth_add_put(&growth, key.size, old, value.size, lease != 0);
-    /* A trial run leaves the keys of deleted ranges stored.  Those keys still count toward the
-     * quota, which could refuse a put that fits in the real run.  So in a trial, let the put use no
-     * quota. */
-    if (step->run->is_trial)
+    /* A trial leaves the keys of deleted ranges stored.  Those keys still count toward the
+     * quota, which could refuse a put that fits in the real pass.  So in a trial, let the put use
+     * no quota. */
+    if (step->program->is_trial)
         growth.data_bytes = 0;
     bool is_claim = step->op->type == KV_POP;
     enum err err =
@@ -37,7 +37,7 @@ static enum err put(const struct step *step, struct slice key, const struct vers
     if (err != OK)
         return err;
     leases_move(step->sm, key, before != NULL ? before->row.lease : 0, lease);
-    step->run->changes++;
+    step->program->changes++;
     step->result->created = before == NULL;
     step->result->revision = row.at.revision;
     step->result->create_revision = row.create_revision;
@@ -52,11 +52,12 @@ static enum err put(const struct step *step, struct slice key, const struct vers
 static bool lease_is_authorized(const struct step *step)
 {
     /* The search is limited, so that a long transaction does not take quadratic time. */
-    const struct program_run *run = step->run;
-    uint32_t first =
-        run->next > AUTHORIZED_LEASE_SEARCH_OPS ? run->next - AUTHORIZED_LEASE_SEARCH_OPS : 0;
-    for (uint32_t i = run->next; i-- > first;) {
-        const struct kv_result *result = &run->outcome.results[i];
+    const struct program_state *program = step->program;
+    uint32_t first = program->next > AUTHORIZED_LEASE_SEARCH_OPS
+                         ? program->next - AUTHORIZED_LEASE_SEARCH_OPS
+                         : 0;
+    for (uint32_t i = program->next; i-- > first;) {
+        const struct kv_result *result = &program->outcome.results[i];
         if (step->command->ops[i].lease == step->op->lease &&
             (result->type == KV_SET || result->type == KV_APPEND || result->created))
             return true;
@@ -75,7 +76,7 @@ enum err put_set(const struct step *step, struct slice key, struct version *befo
     uint64_t current = before != NULL ? before->row.lease : 0;
     bool keeps_value = op->keep_value || op->type == KV_TOUCH;
     enum err err = op->lease != 0 ? leases_prepare(step->sm, op, current, as, step->work,
-                                                   &step->run->read_left)
+                                                   &step->program->read_left)
                                   : OK;
     if (err != OK)
         return err;
@@ -106,14 +107,14 @@ enum err put_set(const struct step *step, struct slice key, struct version *befo
 static enum err fail_out_of_range(const struct step *step, const struct version *version)
 {
     enum err err = operation_report_time_left(step, version->row.lease);
-    step->run->outcome.failed_left_ms = step->result->left_ms;
+    step->program->outcome.failed_left_ms = step->result->left_ms;
     return err == OK ? ERR_OUT_OF_RANGE : err;
 }
 
 enum err put_add(const struct step *step, struct version *before)
 {
     char text[INTEGER_TEXT_MAX + 1];
-    size_t size = step->run->values.size;
+    size_t size = step->program->values.size;
     enum err err = operation_read_value(step, step->op->key, before);
     if (err == OK)
         err = integer_add(before != NULL ? &before->value : NULL, step->op, text);
@@ -121,7 +122,7 @@ enum err put_add(const struct step *step, struct version *before)
         return fail_out_of_range(step, before);
     if (err != OK)
         return err;
-    encoded_items_append(&step->run->values, slice_text(text));
+    encoded_items_append(&step->program->values, slice_text(text));
     err = operation_count_result(step, size);
     if (err != OK)
         return err;
@@ -146,13 +147,14 @@ enum err put_touch(const struct step *step, struct version *version)
 
 /* Makes sure that no old row of `key` is stored.  Call this before creating `key`.
  *
- * An old row can exist in a trial run, where a range delete only hides the keys from scans. */
+ * An old row can exist in a trial, where a range delete only hides the keys from scans. */
 static enum err delete_if_hidden(const struct step *step, struct slice key)
 {
     struct version hidden;
-    if (step->run->n_hidden == 0)
+    if (step->program->n_hidden == 0)
         return OK;
-    enum err err = mvcc_find(&step->sm->mvcc, operation_view(step->run), key, &hidden, step->work);
+    enum err err =
+        mvcc_find(&step->sm->mvcc, operation_view(step->program), key, &hidden, step->work);
     if (err == OK)
         delete_key(step, key, &hidden);
     return err == ERR_KEY_NOT_FOUND ? OK : err;
@@ -161,14 +163,14 @@ static enum err delete_if_hidden(const struct step *step, struct slice key)
 /* Replaces the operation's result with a list that holds only the newly created `key`. */
 static enum err report_created_key(const struct step *step, struct slice key)
 {
-    struct program_run *run = step->run;
+    struct program_state *program = step->program;
     *step->result = (struct kv_result){ .type = step->op->type };
-    size_t before = run->values.size;
-    encoded_items_add(&run->values, &(struct kv_item){ .key = key,
-                                                       .revision = run->revision + 1,
-                                                       .create_revision = run->revision + 1,
-                                                       .version = 1,
-                                                       .lease = step->op->lease });
+    size_t before = program->values.size;
+    encoded_items_add(&program->values, &(struct kv_item){ .key = key,
+                                                           .revision = program->revision + 1,
+                                                           .create_revision = program->revision + 1,
+                                                           .version = 1,
+                                                           .lease = step->op->lease });
     return operation_count_result(step, before);
 }
 

@@ -25,7 +25,7 @@
 #include <statemachine/mvcc/work.h>
 #include <statemachine/mvcc/write_buffer.h>
 #include <statemachine/statemachine_reads.h>
-#include <statemachine/txn/program.h>
+#include <statemachine/txn/program_state.h>
 #include <wire/command/command_program.h>
 #include <wire/command/command_result.h>
 #include <wire/kv.h>
@@ -77,7 +77,7 @@ static enum err check_unchanged(const struct step *step, struct slice key,
     if (err != OK || is_same_change(&previewed, now) ||
         (must_skip(then, &previewed) && must_skip(then, now)))
         return err;
-    step->run->outcome.failed_revision = now->row.at.revision;
+    step->program->outcome.failed_revision = now->row.at.revision;
     return ERR_CONDITION_FAILED;
 }
 
@@ -106,8 +106,8 @@ static void report(const struct step *step, struct slice key, enum revert_action
     *count += 1;
     if (*count > REVERT_LISTED_MAX || result->value.size >= REVERT_LISTED_BYTES)
         return;
-    revert_add_key(&step->run->values, key, action);
-    result->value.size = step->run->values.size;
+    revert_add_key(&step->program->values, key, action);
+    result->value.size = step->program->values.size;
 }
 
 static enum err write_change(const struct step *step, struct slice key, struct version *then,
@@ -115,7 +115,7 @@ static enum err write_change(const struct step *step, struct slice key, struct v
 {
     struct mvcc *mvcc = &step->sm->mvcc;
     struct index_row row;
-    step->run->changes++;
+    step->program->changes++;
     if (!exists(then)) {
         mvcc_delete(mvcc, key, &now->row, step->work);
         return OK;
@@ -145,12 +145,12 @@ static bool is_overwritten_held_lock(const struct step *step, struct slice key,
 static enum err revert_key(const struct step *step, struct slice key)
 {
     const struct kv_op *op = step->op;
-    bool only_counts = op->dry_run || step->run->is_trial, differs = false;
+    bool only_counts = op->dry_run || step->program->is_trial, differs = false;
     struct version then, now;
     work_spend(step->work, WORK_OLD_VERSION);
     enum err err = find_at(step, op->as_of, key, &then);
     if (err == OK)
-        err = find_at(step, step->run->revision, key, &now);
+        err = find_at(step, step->program->revision, key, &now);
     if (err == OK && only_counts && op->revision != 0)
         err = check_unchanged(step, key, &then, &now);
     if (err == OK)
@@ -166,41 +166,42 @@ static enum err revert_key(const struct step *step, struct slice key)
     report(step, key, exists(&then) ? REVERT_PUT : REVERT_DELETE);
     step->result->copied_bytes += key_data_bytes(key.size, exists(&then) ? &then.row : NULL);
     if (exists(&then))
-        growth_add_put(&step->run->growth, key.size, exists(&now) ? &now.row : NULL,
+        growth_add_put(&step->program->growth, key.size, exists(&now) ? &now.row : NULL,
                        then.row.value_size, false);
     else
-        step->run->growth.data_bytes -= (int64_t)key_data_bytes(key.size, &now.row);
+        step->program->growth.data_bytes -= (int64_t)key_data_bytes(key.size, &now.row);
     return only_counts ? OK : write_change(step, key, &then, &now);
 }
 
 /* Reverts the keys of a range to their values at the revision op->as_of.  The changed keys are
- * listed one batch at a time, into `run->page`.  The values of one batch may total gigabytes, so
- * the function may run out of time and return in the middle of a batch.  The next call resumes at
- * the offset `run->page_at`. */
+ * listed one batch at a time, into `program->page`.  The values of one batch may total gigabytes,
+ * so the function may run out of time and return in the middle of a batch.  The next call resumes
+ * at the offset `program->page_at`. */
 static enum err revert_range(const struct step *step)
 {
-    struct program_run *run = step->run;
+    struct program_state *program = step->program;
     struct kv_item item;
     enum err err = OK;
-    if (!run->is_range_unfinished || run->page_at == run->page.items.size) {
+    if (!program->is_range_unfinished || program->page_at == program->page.items.size) {
         struct list_query query = list_query_of(step->op);
         query.keys_only = query.changed_only = true;
         query.bytes_max = STEP_LIST_BYTES;
-        list_result_continue(&run->page);
-        run->page_at = 0;
-        err = mvcc_list(&step->sm->mvcc, kv_view_at(run->oldest), &query, &run->page, step->work);
+        list_result_continue(&program->page);
+        program->page_at = 0;
+        err = mvcc_list(&step->sm->mvcc, kv_view_at(program->oldest), &query, &program->page,
+                        step->work);
     }
     struct write_buffer *open = &step->sm->mvcc.tables.open;
     while (err == OK && *step->work > 0 &&
-           encoded_items_next(&run->page.items, &run->page_at, &item)) {
-        uint32_t changes = run->changes;
+           encoded_items_next(&program->page.items, &program->page_at, &item)) {
+        uint32_t changes = program->changes;
         err = revert_key(step, item.key);
-        bool most_keys_changed = run->page.unchanged <= run->page.n;
-        open->writes_adjacent_keys = run->changes > changes && most_keys_changed;
+        bool most_keys_changed = program->page.unchanged <= program->page.n;
+        open->writes_adjacent_keys = program->changes > changes && most_keys_changed;
     }
     open->writes_adjacent_keys = false;
-    run->is_range_unfinished =
-        run->page_at < run->page.items.size || !run->page.complete || run->page.more;
+    program->is_range_unfinished = program->page_at < program->page.items.size ||
+                                   !program->page.complete || program->page.more;
     return err;
 }
 
@@ -208,21 +209,21 @@ static enum err check_revisions(const struct step *step)
 {
     const struct kv_op *op = step->op;
     uint64_t oldest = op->revision != 0 && op->revision < op->as_of ? op->revision : op->as_of;
-    if (op->as_of > step->run->revision || op->revision > step->run->revision)
+    if (op->as_of > step->program->revision || op->revision > step->program->revision)
         return ERR_OUT_OF_RANGE;
     if (oldest < step->sm->mvcc.compacted)
         return ERR_COMPACTED;
-    step->run->oldest = oldest;
+    step->program->oldest = oldest;
     step->result->reverted_to = op->as_of;
     return OK;
 }
 
 enum err revert_run(const struct step *step)
 {
-    enum err err = step->run->is_range_unfinished ? OK : check_revisions(step);
+    enum err err = step->program->is_range_unfinished ? OK : check_revisions(step);
     if (err == OK)
         err = step->op->scope == SCOPE_KEY ? revert_key(step, step->op->key) : revert_range(step);
-    if (err == OK && step->run->is_trial && !step->run->is_range_unfinished)
-        err = charges_check(step->sm, step->run->growth);
+    if (err == OK && step->program->is_trial && !step->program->is_range_unfinished)
+        err = charges_check(step->sm, step->program->growth);
     return err;
 }

@@ -6,10 +6,11 @@
 #include <base/err.h>
 #include <statemachine/txn/operation.h>
 
-/* Runs or continues a KV_REVERT.  Call again as long as `step->run->is_range_unfinished` is set.
+/* Runs or continues a KV_REVERT.  Call again as long as `step->program->is_range_unfinished` is
+ * set.
  *
  * Unless the revert is a `dry_run`, program.c makes two complete passes.  The first, with
- * `step->run->is_trial` set, writes nothing and makes all checks, such as for free space.  The
+ * `step->program->is_trial` set, writes nothing and makes all checks, such as for free space.  The
  * second writes without repeating those checks, so it cannot be refused halfway. */
 MUST_CHECK enum err revert_run(const struct step *step);
 

@@ -190,7 +190,7 @@ static enum err open_existing(struct data_directory *dir, struct identity *ident
     /* startup_check_state returns true if the state's file is damaged or missing. */
     if (has_state && startup_check_state(dir->path, check, &dir->damage)) {
         char file[ENV_PATH_MAX];
-        /* The previous run may have discarded its state file to make space for a snapshot, by
+        /* The previous process may have discarded its state file to make space for a snapshot, by
          * renaming the file to DISCARDED_FILE.  The file still takes up disk space, so truncate it
          * now.  `discarded` is true if the file exists, even if truncate fails. */
         dir->discarded = files_join(file, dir->path, DISCARDED_FILE) == 0 &&

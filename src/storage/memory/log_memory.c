@@ -13,7 +13,7 @@
 #include <storage/meta_rows.h>
 #include <storage/meta_table.h>
 #include <storage/storage.h>
-#include <storage/term_runs.h>
+#include <storage/term_ranges.h>
 #include <wire/log_record.h>
 
 #include <stdlib.h>
@@ -163,7 +163,7 @@ static enum err log_boot(struct log_store *store, struct log_boot *out)
         .first = disk->log.first,
         .last = disk->log.last,
     };
-    return term_runs_find(out, term_at, &disk->log);
+    return term_ranges_find(out, term_at, &disk->log);
 }
 
 static enum err log_meta_get(struct log_store *store, const char *key, char *out)

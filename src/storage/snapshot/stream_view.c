@@ -1,8 +1,8 @@
 /* stream_view.c - makes a mapped backup file readable as a state store, without unpacking it.
  *
- * The rows in the file are sorted.  This module divides each table into runs of adjacent rows, of
- * about RUN_BYTES each.  A search bisects the runs, and then scans one of them.  That takes 16
- * bytes of memory for each run, and no disk space. */
+ * The rows in the file are sorted.  This module divides each table into chunks of adjacent rows, of
+ * about CHUNK_BYTES each.  A search bisects the chunks, and then scans one of them.  That takes 16
+ * bytes of memory for each chunk, and no disk space. */
 #include <storage/snapshot/stream_view.h>
 
 #include <base/blob.h>
@@ -13,43 +13,44 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-enum { RUN_BYTES = 2048 };
+enum { CHUNK_BYTES = 2048 };
 
 struct stream_view {
     struct state_store base;
-    struct runs {
+    struct chunks {
         struct slice *at;
         size_t n;
     } tables[STATE_TABLES];
 };
 
 struct state_cursor {
-    const struct runs *runs;
-    size_t next_run;
-    /* The bytes that follow `row` in the current run. */
+    const struct chunks *chunks;
+    size_t next_chunk;
+    /* The bytes that follow `row` in the current chunk. */
     struct slice rest;
     struct stream_row row; /* The current row.  Its key is empty if the cursor is not on a row. */
 };
 
 enum err stream_view_add(void *view, const struct stream_row *row)
 {
-    struct runs *runs = &((struct stream_view *)view)->tables[row->table];
+    struct chunks *chunks = &((struct stream_view *)view)->tables[row->table];
     const char *start = (const char *)row->key.data - ROW_HEADER_SIZE;
-    const struct slice *last = runs->n > 0 ? &runs->at[runs->n - 1] : NULL;
-    if (last == NULL || last->size >= RUN_BYTES || (const char *)last->data + last->size != start) {
-        if (powerof2(runs->n))
-            runs->at = memory_grow(runs->at, 2 * runs->n + 1, sizeof *runs->at);
-        runs->at[runs->n++] = slice_of(start, 0);
+    const struct slice *last = chunks->n > 0 ? &chunks->at[chunks->n - 1] : NULL;
+    if (last == NULL || last->size >= CHUNK_BYTES ||
+        (const char *)last->data + last->size != start) {
+        if (powerof2(chunks->n))
+            chunks->at = memory_grow(chunks->at, 2 * chunks->n + 1, sizeof *chunks->at);
+        chunks->at[chunks->n++] = slice_of(start, 0);
     }
-    runs->at[runs->n - 1].size += ROW_HEADER_SIZE + row->key.size + row->value.size;
+    chunks->at[chunks->n - 1].size += ROW_HEADER_SIZE + row->key.size + row->value.size;
     return OK;
 }
 
 static bool advance(struct state_cursor *cursor)
 {
-    if (cursor->rest.size == 0 && cursor->next_run < cursor->runs->n) {
-        cursor->rest = cursor->runs->at[cursor->next_run];
-        cursor->next_run++;
+    if (cursor->rest.size == 0 && cursor->next_chunk < cursor->chunks->n) {
+        cursor->rest = cursor->chunks->at[cursor->next_chunk];
+        cursor->next_chunk++;
     }
     cursor->row.key.size = 0;
     return row_stream_next(&cursor->rest, &cursor->row);
@@ -74,10 +75,10 @@ static bool advance_below(struct state_cursor *cursor, struct slice key, bool in
  * true.  If there is no such row, the cursor is left before the first row. */
 static void move_below(struct state_cursor *cursor, struct slice key, bool inclusive)
 {
-    *cursor = (struct state_cursor){ .runs = cursor->runs };
-    for (size_t end = cursor->runs->n; cursor->next_run < end;) {
-        size_t middle = (cursor->next_run + end) / 2;
-        struct state_cursor probe = { .runs = cursor->runs, .next_run = middle };
+    *cursor = (struct state_cursor){ .chunks = cursor->chunks };
+    for (size_t end = cursor->chunks->n; cursor->next_chunk < end;) {
+        size_t middle = (cursor->next_chunk + end) / 2;
+        struct state_cursor probe = { .chunks = cursor->chunks, .next_chunk = middle };
         if (advance_below(&probe, key, inclusive))
             *cursor = probe;
         else
@@ -117,7 +118,7 @@ static enum err view_step(struct state_cursor *cursor, bool backward, struct sli
 static enum err view_get(struct state_store *store, enum state_table table, struct slice key,
                          struct slice *value)
 {
-    struct state_cursor cursor = { .runs = &((struct stream_view *)store)->tables[table] };
+    struct state_cursor cursor = { .chunks = &((struct stream_view *)store)->tables[table] };
     move_below(&cursor, key, true);
     return slice_equal(cursor.row.key, key) ? deliver(&cursor, &key, value) : ERR_NOT_FOUND;
 }
@@ -125,7 +126,7 @@ static enum err view_get(struct state_store *store, enum state_table table, stru
 static struct state_cursor *view_cursor_open(struct state_store *store, enum state_table table)
 {
     struct state_cursor *cursor = memory_new(sizeof *cursor);
-    cursor->runs = &((struct stream_view *)store)->tables[table];
+    cursor->chunks = &((struct stream_view *)store)->tables[table];
     return cursor;
 }
 

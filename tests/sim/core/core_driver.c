@@ -441,25 +441,25 @@ void core_crash(struct core_world *w, uint32_t node, uint32_t kept)
 
 void core_restart(struct core_world *w, uint32_t node, raft_index applied)
 {
-    static struct raft_run runs[CORE_LOG_MAX];
+    static struct raft_term_range ranges[CORE_LOG_MAX];
     static struct raft_config_at configs[RAFT_CONFIGS_MAX];
     struct core_node *n = w->node[node];
-    uint32_t n_runs = 0;
+    uint32_t n_ranges = 0;
     raft_index base = n->disk.base;
     n->log.last = n->disk.last;
     n->log.base = base;
     memcpy(&n->log.at[base], &n->disk.at[base], (n->disk.last + 1 - base) * sizeof n->log.at[0]);
     for (raft_index i = base + 1; i <= n->log.last; i++) {
         if (i == base + 1 || n->log.at[i].term != n->log.at[i - 1].term)
-            runs[n_runs++] = (struct raft_run){ i, n->log.at[i].term };
+            ranges[n_ranges++] = (struct raft_term_range){ i, n->log.at[i].term };
     }
     struct raft_boot boot = { .term = n->disk_term,
                               .vote = n->disk_vote,
                               .base_index = base,
                               .base_term = base == 0 ? 0 : n->log.at[base].term,
                               .last_index = n->log.last,
-                              .runs = runs,
-                              .n_runs = n_runs,
+                              .ranges = ranges,
+                              .n_ranges = n_ranges,
                               .configs = configs,
                               .mark = n->disk_mark };
     /* What a node can know to be committed when it starts is durable on its own disk, too: its

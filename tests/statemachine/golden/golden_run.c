@@ -26,7 +26,7 @@ static void sweep(void)
 
 static void note_entry(void)
 {
-    const struct program_run *program = run.m.sm->run;
+    const struct program_state *program = run.m.sm->program;
     struct state_account account = statemachine_account(run.m.sm);
     if (run.result.err == ERR_OVERLOADED) { /* never encoded: the leader proposes it again */
         mix(&run.results, run.result.cost);
@@ -65,7 +65,7 @@ static void apply(enum raft_kind kind, struct blob *payload)
     unsigned char header[RECORD_HEADER_SIZE];
     record_encode_header(&entry, header); /* its checksum covers the payload */
     run.commands = checksum(run.commands, slice_of(header, sizeof header));
-    run.m.sm->run->read_max = run.m.sm->run->read_left = 0;
+    run.m.sm->program->read_max = run.m.sm->program->read_left = 0;
     bool done = false;
     for (uint64_t parts = 1; !done; parts++) {
         uint64_t work = run.is_restless ? 50 * parts : UINT64_MAX;

@@ -285,14 +285,14 @@ static bool step_program(struct checked_read *read, struct model *model, struct 
         read->view = kv_view_at(statemachine_revision(sm));
         read->compacted_at_start = statemachine_compacted(sm);
     }
-    enum err err = statemachine_query(sm, read->run, command, work, &got, &done);
+    enum err err = statemachine_query(sm, read->program, command, work, &got, &done);
     uint64_t revision = read->view.revision - 1;
     read->compacted =
         err == ERR_COMPACTED && oldest_read(command, revision) < statemachine_horizon(sm);
     if (read->compacted)
         return false;
     EXPECT_EQ(err, OK);
-    EXPECT_EQ(program_run_revision(read->run), done ? 0 : revision);
+    EXPECT_EQ(program_state_revision(read->program), done ? 0 : revision);
     if (!done)
         return true;
     if (got.err == ERR_COMPACTED) { /* a compaction since its start may count */
@@ -324,7 +324,7 @@ void read_clear(struct checked_read *read)
     list_result_clear(&read->list);
     blob_unref(read->cursor);
     blob_unref(read->command);
-    program_run_free(read->run);
+    program_state_free(read->program);
     *read = (struct checked_read){ .type = READ_NONE };
 }
 
@@ -387,7 +387,7 @@ struct checked_read read_random(struct kv_random *random, const struct model *mo
             read.view = kv_view_at(statemachine_applied_revision(sm));
     } else {
         read.command = random_readonly_program(random, model);
-        read.run = program_run_new();
+        read.program = program_state_new();
     }
     return read;
 }

@@ -54,7 +54,7 @@ struct checked_read {
     struct changes_query changes; /* READ_CHANGES: ends when it has caught up */
 
     struct blob *command; /* READ_PROGRAM */
-    struct program_run *run;
+    struct program_state *program;
     uint64_t compacted_at_start;
 };
 

@@ -291,18 +291,18 @@ static bool run_program(struct node *node, struct op *op, uint64_t *work, enum e
 {
     struct command_result result;
     bool done;
-    if (op->write.run == NULL) {
+    if (op->write.program == NULL) {
         *err = choose_overdue_time(node, &op->read);
         if (*err != OK)
             return true;
-        op->write.run = program_run_new();
+        op->write.program = program_state_new();
     }
-    program_run_set_lease_clock(op->write.run, lease_clock_at(node, node->now_ms),
-                                op->read.overdue_ms);
-    *err = statemachine_query(node->sm, op->write.run, blob_slice(op->write.command), work, &result,
-                              &done);
+    program_state_set_lease_clock(op->write.program, lease_clock_at(node, node->now_ms),
+                                  op->read.overdue_ms);
+    *err = statemachine_query(node->sm, op->write.program, blob_slice(op->write.command), work,
+                              &result, &done);
     if (*err == OK && !done) {
-        retention_hold(node, program_run_oldest(op->write.run));
+        retention_hold(node, program_state_oldest(op->write.program));
         return false;
     }
     if (*err == OK) {
@@ -312,8 +312,8 @@ static bool run_program(struct node *node, struct op *op, uint64_t *work, enum e
     }
     if (*err == ERR_FORBIDDEN)
         access_explain(op, result.failed_op);
-    program_run_free(op->write.run);
-    op->write.run = NULL;
+    program_state_free(op->write.program);
+    op->write.program = NULL;
     return true;
 }
 
@@ -429,7 +429,7 @@ bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err
 size_t query_bytes(const struct op *op)
 {
     if (op->type == OP_WRITE)
-        return op->write.run != NULL ? program_run_bytes(op->write.run) : 0;
+        return op->write.program != NULL ? program_state_bytes(op->write.program) : 0;
     if (op->type == OP_HISTORY)
         return op->history.page.changes.size;
     return op->type == OP_LIST ? op->list.page.items.size : 0;

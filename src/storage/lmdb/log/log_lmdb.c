@@ -38,7 +38,7 @@
 #include <storage/meta_table.h>
 #include <storage/set_aside.h>
 #include <storage/storage.h>
-#include <storage/term_runs.h>
+#include <storage/term_ranges.h>
 #include <storage/writer_thread.h>
 #include <wire/log_record.h>
 
@@ -589,7 +589,7 @@ static enum err boot_within(struct log_lmdb *log, struct log_boot *out)
     if (err == OK)
         err = find_bounds(log, out->base, &out->first, &out->last, &(uint32_t){ 0 });
     if (err == OK)
-        err = term_runs_find(out, term_at, log);
+        err = term_ranges_find(out, term_at, log);
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
 }
 

@@ -9,7 +9,7 @@
  *   - Overwriting those blocks has changed their physical location on the disk.
  *   - fallocate succeeds without allocating any blocks.
  *   - A write to allocated blocks fails for lack of space.
- *   - An earlier run has switched, and left its ballast behind. */
+ *   - An earlier process has switched, and left its ballast behind. */
 #include <storage/lmdb/space/allocation.h>
 
 #include <base/arithmetic.h>

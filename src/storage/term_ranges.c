@@ -1,7 +1,7 @@
-/* term_runs.c - finds the log index at which each term begins, by binary search.  That works
+/* term_ranges.c - finds the log index at which each term begins, by binary search.  That works
  * because terms never decrease along a log: if two entries have the same term, so do all entries
  * between them. */
-#include <storage/term_runs.h>
+#include <storage/term_ranges.h>
 
 #include <base/blob.h>
 
@@ -12,9 +12,9 @@ static void push(struct log_boot *out, raft_index first, raft_term term)
 {
     /* The array's capacity is not stored.  Whenever the length is 0 or a power of two, grow the
      * array enough to last until the next power of two. */
-    if (powerof2(out->n_runs))
-        out->runs = memory_grow(out->runs, 2 * (size_t)out->n_runs + 1, sizeof *out->runs);
-    out->runs[out->n_runs++] = (struct raft_run){ first, term };
+    if (powerof2(out->n_ranges))
+        out->ranges = memory_grow(out->ranges, 2 * (size_t)out->n_ranges + 1, sizeof *out->ranges);
+    out->ranges[out->n_ranges++] = (struct raft_term_range){ first, term };
 }
 
 /* Finds the first entry after `low` that has a later term than `term`, and returns its index in
@@ -48,10 +48,10 @@ static enum err find_end(raft_index low, raft_index high, raft_term term, term_a
     return OK;
 }
 
-enum err term_runs_find(struct log_boot *out, term_at_fn *term_at, void *arg)
+enum err term_ranges_find(struct log_boot *out, term_at_fn *term_at, void *arg)
 {
-    out->runs = NULL;
-    out->n_runs = 0;
+    out->ranges = NULL;
+    out->n_ranges = 0;
     if (out->first > out->last)
         return OK;
 
@@ -73,9 +73,9 @@ enum err term_runs_find(struct log_boot *out, term_at_fn *term_at, void *arg)
     if (err == OK)
         push(out, at, term);
     if (err != OK) {
-        free(out->runs);
-        out->runs = NULL;
-        out->n_runs = 0;
+        free(out->ranges);
+        out->ranges = NULL;
+        out->n_ranges = 0;
     }
     return err;
 }
