@@ -152,8 +152,8 @@ static bool needs_copying_queue(const struct call *call)
         command_decode(blob_slice(op->write.command), call->worker->ops, &command) != OK)
         return false;
     for (uint32_t i = 0; i < command.n; i++) {
-        const struct kv_op *step = &command.ops[i];
-        if (step->keep_value || (step->type == KV_REVERT && !step->dry_run))
+        const struct kv_op *operation = &command.ops[i];
+        if (operation->keep_value || (operation->type == KV_REVERT && !operation->dry_run))
             return true;
     }
     return false;

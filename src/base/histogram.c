@@ -3,33 +3,35 @@
  * to 63 are 2 wide, and so on. */
 #include <base/histogram.h>
 
-enum { STEP_BITS = 4 };
-_Static_assert(1 << STEP_BITS == HISTOGRAM_STEPS, "STEP_BITS must match HISTOGRAM_STEPS");
+enum { SUB_BUCKET_BITS = 4 };
+_Static_assert(1 << SUB_BUCKET_BITS == HISTOGRAM_SUB_BUCKETS,
+               "SUB_BUCKET_BITS must match HISTOGRAM_SUB_BUCKETS");
 
 static unsigned bucket_of(uint64_t value)
 {
-    if (value < HISTOGRAM_STEPS)
+    if (value < HISTOGRAM_SUB_BUCKETS)
         return (unsigned)value;
     /* `doubling` numbers the ranges between powers of two: 1 is 16 to 31, 2 is 32 to 63, and so
      * on. */
     unsigned highest_bit = 63 - (unsigned)__builtin_clzll(value);
-    unsigned doubling = highest_bit - STEP_BITS + 1;
+    unsigned doubling = highest_bit - SUB_BUCKET_BITS + 1;
     if (doubling > HISTOGRAM_DOUBLINGS)
         return HISTOGRAM_BUCKETS - 1;
     /* The four bits below the highest set bit select one of the 16 buckets between two powers of
      * two. */
-    unsigned step = (unsigned)(value >> (highest_bit - STEP_BITS)) % HISTOGRAM_STEPS;
-    return doubling * HISTOGRAM_STEPS + step;
+    unsigned sub_bucket =
+        (unsigned)(value >> (highest_bit - SUB_BUCKET_BITS)) % HISTOGRAM_SUB_BUCKETS;
+    return doubling * HISTOGRAM_SUB_BUCKETS + sub_bucket;
 }
 
 /* Returns the largest value that is counted in `bucket`. */
 static uint64_t bucket_bound(unsigned bucket)
 {
-    unsigned doubling = bucket / HISTOGRAM_STEPS;
-    uint64_t step = bucket % HISTOGRAM_STEPS;
+    unsigned doubling = bucket / HISTOGRAM_SUB_BUCKETS;
+    uint64_t sub_bucket = bucket % HISTOGRAM_SUB_BUCKETS;
     if (doubling == 0)
-        return step;
-    return ((HISTOGRAM_STEPS + step + 1) << (doubling - 1)) - 1;
+        return sub_bucket;
+    return ((HISTOGRAM_SUB_BUCKETS + sub_bucket + 1) << (doubling - 1)) - 1;
 }
 
 void histogram_add(struct histogram *histogram, uint64_t value)

@@ -12,11 +12,11 @@
 enum {
     /* Each range from a power of two to the next is divided into this many buckets.  Values below
      * 16 have one bucket each. */
-    HISTOGRAM_STEPS = 16,
+    HISTOGRAM_SUB_BUCKETS = 16,
     /* The number of power-of-two ranges that have buckets.  The first range is 16 to 31.  Values of
      * 2^36 and more are counted in the last bucket. */
     HISTOGRAM_DOUBLINGS = 32,
-    HISTOGRAM_BUCKETS = HISTOGRAM_STEPS * (HISTOGRAM_DOUBLINGS + 1),
+    HISTOGRAM_BUCKETS = HISTOGRAM_SUB_BUCKETS * (HISTOGRAM_DOUBLINGS + 1),
 };
 
 struct histogram {

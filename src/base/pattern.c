@@ -74,7 +74,7 @@ void pattern_compile(struct pattern *pattern, struct slice text)
     pattern->last_state = state;
 }
 
-bool pattern_matches(const struct pattern *pattern, struct slice key, uint64_t *steps)
+bool pattern_matches(const struct pattern *pattern, struct slice key, uint64_t *word_count)
 {
     const unsigned char *bytes = key.data;
     uint64_t states[PATTERN_WORDS_MAX] = { 1 }, any = 1;
@@ -93,6 +93,6 @@ bool pattern_matches(const struct pattern *pattern, struct slice key, uint64_t *
             carry = before >> 63;
         }
     }
-    *steps += at * pattern->words;
+    *word_count += at * pattern->words;
     return has_state(states, pattern->last_state);
 }

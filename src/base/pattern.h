@@ -38,9 +38,9 @@ bool pattern_is_valid(struct slice text);
 void pattern_narrow(struct slice text, unsigned char buf[PATTERN_BOUNDS_SIZE], struct slice *lower,
                     struct slice *upper);
 void pattern_compile(struct pattern *pattern, struct slice text);
-/* Returns true if the pattern matches the whole key.  Adds the work done to *steps, so that the
- * caller can limit its CPU time.  The work is about (examined bytes of the key) *
- * pattern->words. */
-bool pattern_matches(const struct pattern *pattern, struct slice key, uint64_t *steps);
+/* Returns true if the pattern matches the whole key.  Adds the work done to *word_count, as the
+ * number of 64-bit words that it has processed, so that the caller can limit its CPU time.  The
+ * work is about (examined bytes of the key) * pattern->words. */
+bool pattern_matches(const struct pattern *pattern, struct slice key, uint64_t *word_count);
 
 #endif

@@ -93,8 +93,8 @@ const char *idempotency_begin(struct holdfast *db, const struct request *request
     return NULL;
 }
 
-enum idempotency_step idempotency_next_step(struct idempotency *key,
-                                            const struct holdfast_result *r)
+enum idempotency_action idempotency_next_action(struct idempotency *key,
+                                                const struct holdfast_result *r)
 {
     if (key->key[0] == '\0')
         return KEY_USUAL_RULES;

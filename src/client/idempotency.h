@@ -36,11 +36,11 @@ const char *idempotency_begin(struct holdfast *db, const struct request *request
  *   KEY_SEND_AGAIN    repeats the write with the same idempotency key
  *   KEY_SEND_WITHOUT  repeats the write without an idempotency key, because the cluster
  *                     cannot store any more of those keys */
-enum idempotency_step { KEY_USUAL_RULES, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
+enum idempotency_action { KEY_USUAL_RULES, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
 /* Decides whether and how to repeat a write.  Call it after each attempt, with the attempt's result
  * in `r`. */
-enum idempotency_step idempotency_next_step(struct idempotency *key,
-                                            const struct holdfast_result *r);
+enum idempotency_action idempotency_next_action(struct idempotency *key,
+                                                const struct holdfast_result *r);
 /* Call this after the last attempt of a write.  Sets `r->outcome` to HOLDFAST_UNKNOWN if an earlier
  * attempt may have been applied, and the last response does not say whether it was.
  *

@@ -437,7 +437,7 @@ static enum verdict try_node(struct client_call *call, const char *node, uint64_
                                ? handle_response(call, node, &exchange)
                                : handle_failure(call, node, &exchange);
     buffer_free(&exchange.body);
-    enum idempotency_step next = idempotency_next_step(&call->key, &call->result->public);
+    enum idempotency_action next = idempotency_next_action(&call->key, &call->result->public);
     bool has_new_token = switch_token(call);
     if (verdict == CALL_DONE)
         result_clear(&before); /* No earlier error may hide why the call has ended. */

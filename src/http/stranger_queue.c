@@ -84,7 +84,7 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
     uint64_t other_work_us = start_us - queue->turn_requested_us;
     uint64_t end_us = start_us + MIN(other_work_us / OTHER_WORK_DIVISOR, (uint64_t)TURN_MAX_US);
     while (queue->n_waiting > 0) {
-        queue->step(take_next(queue)->owner);
+        queue->read_once(take_next(queue)->owner);
         if (clock_monotonic_us() >= end_us)
             break;
     }
@@ -93,9 +93,9 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
 }
 
 void stranger_queue_init(struct stranger_queue *queue, struct event_base *base,
-                         stranger_step_fn *step)
+                         stranger_read_fn *read_once)
 {
-    *queue = (struct stranger_queue){ .step = step };
+    *queue = (struct stranger_queue){ .read_once = read_once };
     for (unsigned i = 0; i < STRANGER_BUCKETS; i++)
         TAILQ_INIT(&queue->buckets[i]);
     /* Serve the queued connections after the API's clients, but do not let busy clients starve the

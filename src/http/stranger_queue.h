@@ -7,7 +7,7 @@
  *
  * Therefore a stranger's socket is not read as soon as it becomes readable.  The stranger waits in
  * this queue instead.  Each iteration serves the clients first, and then serves the queue for a
- * short time.  A stranger's turn is one step: a single read, and the work that those bytes cause.
+ * short time.  A stranger's turn is a single read, and the work that those bytes cause.
  *
  * Giving strangers a lower libevent priority would not work.  Busy clients would starve that
  * priority, and so lock out the members, whose new connections all begin as strangers.
@@ -29,14 +29,14 @@ struct stranger {
     /* The entry in the list queue->buckets[bucket].  It is in use only while `is_waiting` is
      * set. */
     TAILQ_ENTRY(stranger) entry;
-    void *owner; /* The queue passes `owner` to its `step` callback. */
+    void *owner; /* The queue passes `owner` to its `read_once` callback. */
     unsigned bucket;
     bool is_waiting;
 };
 
 /* The callback that serves a stranger when its turn has come.  The callback reads the socket once,
  * and processes the bytes.  It may free the connection, which has already left the queue. */
-typedef void stranger_step_fn(void *owner);
+typedef void stranger_read_fn(void *owner);
 
 struct stranger_queue {
     TAILQ_HEAD(, stranger) buckets[STRANGER_BUCKETS];
@@ -44,16 +44,16 @@ struct stranger_queue {
     uint32_t n_waiting;
     struct event *turn;
     uint64_t turn_requested_us; /* The time at which the timer `turn` was last scheduled. */
-    stranger_step_fn *step;
+    stranger_read_fn *read_once;
 };
 
 void stranger_queue_init(struct stranger_queue *queue, struct event_base *base,
-                         stranger_step_fn *step);
+                         stranger_read_fn *read_once);
 void stranger_queue_fini(struct stranger_queue *queue);
 
 void stranger_init(struct stranger *stranger, const struct sockaddr *source, void *owner);
-/* Queues a connection for one call of the `step` callback.  The connection must not be in the queue
- * already. */
+/* Queues a connection for one call of the `read_once` callback.  The connection must not be in the
+ * queue already. */
 void stranger_queue_add(struct stranger_queue *queue, struct stranger *stranger);
 /* Takes a connection out of the queue.  Does nothing if the connection is not queued. */
 void stranger_queue_remove(struct stranger_queue *queue, struct stranger *stranger);

@@ -183,7 +183,7 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
         lost_on_rejection(node, msg);
         pacing_acknowledged(node, msg);
     }
-    if (core_step(node, &event, &source) != RAFT_OK)
+    if (core_handle(node, &event, &source) != RAFT_OK)
         return;
     bool is_from_leader = from == node->leader && msg->term == node->term;
     bool has_commit_index = msg->type == RAFT_HEARTBEAT || msg->type == RAFT_APPEND;
@@ -307,8 +307,8 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane)
     peer->silent = true;
     pacing_reset(node, peer);
     struct raft_event event = { .type = RAFT_UNREACHABLE, .unreachable.peer = id };
-    if (!core_is_stepping(node))
-        core_step(node, &event, NULL);
+    if (!core_is_handling(node))
+        core_handle(node, &event, NULL);
 }
 
 void inbox_unsent(void *arg, raft_id to, struct slice bytes)

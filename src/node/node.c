@@ -127,7 +127,7 @@ static void check_removed(struct node *node)
         note_removed(node, cause);
 }
 
-static void on_step(struct node *node, const struct raft_update *update, bool new_leader)
+static void on_update(struct node *node, const struct raft_update *update, bool new_leader)
 {
     reports_accompany_votes(node, update);
     node->vote = update->vote;
@@ -672,7 +672,7 @@ struct node_task {
  * until the next iteration, which may not happen until another event arrives. */
 static const struct node_task TASKS[] = {
     /* The first two tasks set up what sending a Raft message needs.  They must start before the
-     * Raft core takes a step, because any step may send a message. */
+     * Raft core handles an event, because any event may send a message. */
     { .start = outbox_start },
     /* Sends a signed receipt with each acknowledgement of entries (lost_writes.c). */
     { .start = lost_start },
@@ -1038,7 +1038,7 @@ enum err node_new(const struct node_config *config, const struct node_host *host
     node->snapshots = snapshots;
     node->network = network;
     node->peers = memory_new_array(PEERS_MAX, sizeof *node->peers);
-    node->on_step = on_step;
+    node->on_update = on_update;
     node->complete = status_complete;
     node->on_barrier_passed = on_barrier_passed;
     /* A late reply to a request from before a restart must not match a new request.  So the high 32

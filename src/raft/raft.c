@@ -1,9 +1,9 @@
-/* raft.c - implements raft_init and raft_step.
+/* raft.c - implements raft_init and raft_handle.
  *
- * raft_step passes the event to a handler in another file, and then does the work that all events
- * share.  If anything must be stored, raft_step requests one disk write.  raft_step also decides
- * which write each outgoing message must wait for.  So no handler can forget to save its changes,
- * or send a message too early. */
+ * raft_handle passes the event to a handler in another file, and then does the work that all events
+ * share.  If anything must be stored, raft_handle requests one disk write.  raft_handle also
+ * decides which write each outgoing message must wait for.  So no handler can forget to save its
+ * changes, or send a message too early. */
 #include <raft/raft.h>
 
 #include <base/panic.h>
@@ -28,13 +28,13 @@
 #include <string.h>
 
 /* The outbox must hold all messages that one event can produce, which are at most:
- *   - for each other server, APPENDS_PER_STEP appends and a heartbeat;
- *   - APPENDS_PER_STEP more appends to the server that has just replied;
+ *   - for each other server, APPENDS_PER_EVENT appends and a heartbeat;
+ *   - APPENDS_PER_EVENT more appends to the server that has just replied;
  *   - one reply, either to another server or to this server itself (which acknowledges its own
  *     vote and entries by message);
  *   - one TimeoutNow. */
-_Static_assert((APPENDS_PER_STEP + 1) * (SLOTS_MAX - 1) + APPENDS_PER_STEP + 2 <= RAFT_OUTBOX_MAX,
-               "the outbox holds a full step");
+_Static_assert((APPENDS_PER_EVENT + 1) * (SLOTS_MAX - 1) + APPENDS_PER_EVENT + 2 <= RAFT_OUTBOX_MAX,
+               "the outbox holds all messages of one event");
 
 size_t raft_size(void)
 {
@@ -204,8 +204,8 @@ static raft_msec deadline(const struct raft *r)
     return election_due(r) ? r->now : election_deadline(r);
 }
 
-enum raft_status raft_step(struct raft *r, const struct raft_event *event,
-                           struct raft_update *update)
+enum raft_status raft_handle(struct raft *r, const struct raft_event *event,
+                             struct raft_update *update)
 {
     ASSERT(event->now >= r->now);
     raft_term term = r->term;

@@ -1,8 +1,8 @@
 /* raft.h - the Raft core: one Raft server as a pure state machine.
  *
- * The caller passes one event at a time to raft_step, and gets back an update, which says what the
- * caller must write, send and apply.  The core does no I/O, reads no clock and allocates nothing.
- * It never sees the payload of an entry, and keeps only each entry's term.
+ * The caller passes one event at a time to raft_handle, and gets back an update, which says what
+ * the caller must write, send and apply.  The core does no I/O, reads no clock and allocates
+ * nothing. It never sees the payload of an entry, and keeps only each entry's term.
  *
  * The memory that an event points to is borrowed for the call.  An update owns no memory, and the
  * next call overwrites all of it.  Only one thread at a time may use a struct raft.
@@ -56,7 +56,7 @@ enum {
      * leads.  Further reads get RAFT_BUSY. */
     RAFT_READS_MAX = 256,
     RAFT_INFLIGHT_MAX = 64, /* The most unacknowledged appends to one follower. */
-    /* The most messages that one call of raft_step can produce. */
+    /* The most messages that one call of raft_handle can produce. */
     RAFT_OUTBOX_MAX = 4 * RAFT_MEMBERS_MAX + 4,
     RAFT_VOTERS_MAX = 7, /* This limit must equal VOTERS_MAX in limits.h. */
     /* The interval at which a witness saves the commit index that heartbeats report.  The witness
@@ -87,8 +87,8 @@ static inline bool raft_is_before(struct raft_position a, struct raft_position b
     return a.term < b.term || (a.term == b.term && a.index < b.index);
 }
 
-/* The result of raft_step.  With any result other than RAFT_OK, the server's state is unchanged,
- * and raft_step's output (struct raft_update) gives the caller nothing to do. */
+/* The result of raft_handle.  With any result other than RAFT_OK, the server's state is unchanged,
+ * and raft_handle's output (struct raft_update) gives the caller nothing to do. */
 enum raft_status {
     RAFT_OK,
     /* The event needs a leader, and this server is not the leader.  Proposals and configuration
@@ -346,9 +346,9 @@ enum raft_event_type {
      * changes nothing, or if the old and new members together are too many. */
     RAFT_CHANGE,
     /* The caller is about to delete the start of the log, through the entry event.compacted.last.
-     * After this event, the core no longer asks for those entries.  raft_step returns RAFT_INVALID
-     * if the entry `last` is not committed.  It is not an error if an earlier compaction has
-     * already deleted that entry. */
+     * After this event, the core no longer asks for those entries.  raft_handle returns
+     * RAFT_INVALID if the entry `last` is not committed.  It is not an error if an earlier
+     * compaction has already deleted that entry. */
     RAFT_COMPACTED,
     /* Send this before replacing the state and the log with a verified, durable snapshot.  The
      * result is RAFT_INVALID if the snapshot ends at or before this server's commit index, or if
@@ -479,7 +479,7 @@ enum {
 
 struct raft_update {
     /* The fields from `term` to `deadline` describe the server's state.  They are valid even if
-     * raft_step returns an error. */
+     * raft_handle returns an error. */
     raft_term term;
     /* `vote` is 0 if the server has not voted in this term.  `leader` is 0 if the leader is
      * unknown. */
@@ -501,7 +501,7 @@ struct raft_update {
     raft_ticket ticket;
     struct {
         raft_index first; /* With RAFT_SAVE_ENTRIES, the log index of the first entry to store. */
-        /* The caller skips the first `skip` of the entries that it passed to raft_step, and
+        /* The caller skips the first `skip` of the entries that it passed to raft_handle, and
          * stores the next `n`.
          *   - For a received AppendEntries message, `skip` counts the entries that this server
          *     already has.
@@ -662,14 +662,14 @@ struct raft;
 size_t raft_size(void);
 
 /* Starts the server as a follower (paper §5.2).  Asserts that `config` and `boot` are consistent.
- * The caller must call raft_step with a RAFT_TICK right away, to learn the first deadline. */
+ * The caller must call raft_handle with a RAFT_TICK right away, to learn the first deadline. */
 void raft_init(struct raft *r, const struct raft_config *config, const struct raft_boot *boot,
                raft_msec now);
 
 /* Handles one event, and overwrites `update` with the server's new state and the actions that the
  * caller must take. */
-enum raft_status raft_step(struct raft *r, const struct raft_event *event,
-                           struct raft_update *update);
+enum raft_status raft_handle(struct raft *r, const struct raft_event *event,
+                             struct raft_update *update);
 
 /* What the leader knows about one member's log, for status reports and metrics. */
 struct raft_progress {
@@ -705,7 +705,7 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now);
 
 /* Returns the time at which the leader's lease ends, or 0 if this server has no lease.  Until that
  * time no other leader can be elected, so reads need no round of heartbeats (thesis 6.4.1).  The
- * result is valid until the next raft_step. */
+ * result is valid until the next raft_handle. */
 raft_msec raft_lease(const struct raft *r);
 
 /* Reports how fresh this server's commit index is.  Returns a time T, and sets `*commit` to an

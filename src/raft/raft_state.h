@@ -4,7 +4,7 @@
  *
  *     currentTerm   term             commitIndex             commit
  *     votedFor      vote             nextIndex, matchIndex   progress[].next, progress[].match
- *     log[]         log (terms only) lastApplied             kept by the caller of raft_step */
+ *     log[]         log (terms only) lastApplied             kept by the caller of raft_handle */
 #ifndef RAFT_RAFT_STATE_H
 #define RAFT_RAFT_STATE_H
 
@@ -21,9 +21,9 @@
 #define RAFT_TERM_JUMP_MAX (UINT64_C(1) << 20)
 
 enum {
-    /* One call of raft_step sends each follower at most this many new appends.  The follower's next
-     * reply triggers more. */
-    APPENDS_PER_STEP = 1,
+    /* One call of raft_handle sends each follower at most this many new appends.  The follower's
+     * next reply triggers more. */
+    APPENDS_PER_EVENT = 1,
     /* The per-server arrays have space for RAFT_MEMBERS_MAX members, plus the same number of
      * recently removed servers. */
     SLOTS_MAX = 2 * RAFT_MEMBERS_MAX,
@@ -168,7 +168,7 @@ struct raft {
     raft_id granted_witness;
     /* The lowest cluster version (cluster_version.h) that this server writes into the first
      * configuration, if it becomes a new cluster's first leader.  Any event may make it the leader,
-     * so every raft_step copies the value from raft_event.first_version. */
+     * so every raft_handle copies the value from raft_event.first_version. */
     uint16_t first_version;
 
     /* The leader's view of each server's log.  In the leader's own slot, `match` is the last entry
@@ -224,7 +224,7 @@ struct raft {
      * They are followed by the reads that have none yet (`round` is 0). */
     struct pending_read reads[RAFT_READS_MAX];
 
-    /* The update that raft_step is filling in.  It is NULL outside raft_step. */
+    /* The update that raft_handle is filling in.  It is NULL outside raft_handle. */
     struct raft_update *update;
     /* For traces: 1 + the type of the message being handled, or 0 if the event is not a message. */
     uint32_t cause;

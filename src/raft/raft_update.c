@@ -1,6 +1,6 @@
 /* raft_update.c - the basic actions of the event handlers: sending a message, saving entries and
  * committing them.  The core does no I/O, so each action only changes the state in memory and
- * records a request in the update that raft_step returns. */
+ * records a request in the update that raft_handle returns. */
 #include <raft/raft_update.h>
 
 #include <base/panic.h>

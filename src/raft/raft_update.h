@@ -1,11 +1,11 @@
 /* raft_update.h - helpers for the Raft core's event handlers.  They change the log, and fill in the
- * update that raft_step returns to its caller. */
+ * update that raft_handle returns to its caller. */
 #ifndef RAFT_RAFT_UPDATE_H
 #define RAFT_RAFT_UPDATE_H
 
 #include <raft/raft.h>
 
-/* Adds an outgoing message to the update that raft_step will return.  The message's type, sender,
+/* Adds an outgoing message to the update that raft_handle will return.  The message's type, sender,
  * receiver and current term are set, and the rest is zero.  Returns the message, so that the caller
  * can fill in its body. */
 struct raft_msg *raft_message(struct raft *r, enum raft_msg_type type, raft_id to);
@@ -14,8 +14,8 @@ struct raft_msg *raft_message(struct raft *r, enum raft_msg_type type, raft_id t
  * enum raft_trace.  The comment on that value describes the arguments `a`, `b`, `c` and `d`. */
 void raft_emit(struct raft *r, uint32_t what, uint64_t a, uint64_t b, uint64_t c, uint64_t d);
 
-/* Asks the caller of raft_step to write `n` entries to the log, starting at the index `first`.  The
- * entries are those that came with the current event, without the first `skip` of them.  Any
+/* Asks the caller of raft_handle to write `n` entries to the log, starting at the index `first`.
+ * The entries are those that came with the current event, without the first `skip` of them.  Any
  * existing entries from `first` on are erased.  Call this at most once per event, and then call
  * raft_log_append. */
 void raft_save_entries(struct raft *r, raft_index first, uint32_t skip, uint32_t n);

@@ -18,7 +18,7 @@ enum raft_status on_read(struct raft *r, uint64_t tag);
 void read_on_commit(struct raft *r);
 
 /* Finds the waiting reads for which a majority has confirmed this server's leadership by answering
- * a heartbeat, and adds them to the current raft_update.  The caller of raft_step may then serve
+ * a heartbeat, and adds them to the current raft_update.  The caller of raft_handle may then serve
  * those reads. */
 void read_release(struct raft *r);
 

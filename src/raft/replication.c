@@ -75,7 +75,7 @@ void replicate_to(struct raft *r, uint32_t slot)
             send_probe(r, slot, true);
         return;
     }
-    for (uint32_t sent = 0; sent < APPENDS_PER_STEP; sent++) {
+    for (uint32_t sent = 0; sent < APPENDS_PER_EVENT; sent++) {
         if (p->next > r->log.last || p->inflight_n >= r->config.max_inflight)
             return;
         uint32_t n = batch_from(r, p->next);

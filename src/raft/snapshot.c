@@ -3,7 +3,7 @@
  *
  * The Raft core never sees a snapshot's data, so lost, repeated or late chunks do not matter here.
  * The leader only notifies a follower that it needs a snapshot.  On the follower, the caller of
- * raft_step fetches the snapshot, and reports RAFT_INSTALLED when it is complete.
+ * raft_handle fetches the snapshot, and reports RAFT_INSTALLED when it is complete.
  *
  * The download does not block the follower, which keeps handling appends, votes and elections
  * (docs/internals/TESTING.md lists blocking as pitfall B57). */

@@ -40,7 +40,7 @@ static void save_mark(struct raft *r)
     r->next_mark_save_at = r->now + RAFT_MARK_SAVE_MS;
 }
 
-/* Handles the leader's request that this witness acknowledge the log up to an index.  raft_step
+/* Handles the leader's request that this witness acknowledge the log up to an index.  raft_handle
  * holds the reply back until the mark is durable (rule 2 of "The witness" in
  * docs/internals/MEMBERSHIP.md). */
 void on_mark(struct raft *r, const struct raft_msg *msg)

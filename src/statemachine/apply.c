@@ -46,9 +46,9 @@
  * command would never make progress. */
 static void spend_on_decoding(const struct command *command, bool is_first_turn, uint64_t *work)
 {
-    enum { WORK_DECODE_STEP = 2 };
+    enum { WORK_DECODE_OPERATION = 2 };
     uint64_t permission_work = is_first_turn && command->as != 0 ? WORK_PERMISSION : 0;
-    work_spend(work, (WORK_DECODE_STEP + permission_work) * command->n);
+    work_spend(work, (WORK_DECODE_OPERATION + permission_work) * command->n);
 }
 
 static bool is_running(const struct statemachine *sm)

@@ -29,7 +29,7 @@
 #include <storage/state_store.h>
 
 #define EPOCH_MS 1767225600000ULL /* 2026-01-01T00:00:00Z */
-enum { REVISIONS_PER_MS = 100, STEP_WITHOUT_CLOCK = 1000 * 1000 * 1000 };
+enum { REVISIONS_PER_MS = 100, JUMP_WITHOUT_CLOCK = 1000 * 1000 * 1000 };
 
 static const char AWAITED_ROW[] = "awaits_jump";
 
@@ -61,7 +61,7 @@ uint64_t jump_target(const struct jump *jump, enum jump_fault *fault)
     else
         *fault = JUMP_SAFE;
     if (*fault != JUMP_SAFE)
-        target = jump->latest.revision + STEP_WITHOUT_CLOCK;
+        target = jump->latest.revision + JUMP_WITHOUT_CLOCK;
     return max_u64(target, jump->min_revision);
 }
 

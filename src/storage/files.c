@@ -23,9 +23,9 @@
 #include <unistd.h>
 
 enum {
-    WRITE_STEP_BYTES = 1024 * 1024,
-    FREE_STEP_BYTES = 4 * 1024 * 1024,
-    LARGE_FILE_BYTES = 16 * FREE_STEP_BYTES,
+    WRITE_CHUNK_BYTES = 1024 * 1024,
+    FREE_CHUNK_BYTES = 4 * 1024 * 1024,
+    LARGE_FILE_BYTES = 16 * FREE_CHUNK_BYTES,
 };
 
 static bool is_shared;
@@ -199,13 +199,13 @@ static bool is_space_ample(int fd, off_t file_size)
     return disk_size_of(fd).free_bytes >= 2 * (uint64_t)file_size;
 }
 
-static void *free_in_steps(void *arg)
+static void *free_in_chunks(void *arg)
 {
     int fd = (int)(intptr_t)arg;
-    off_t size = lseek(fd, 0, SEEK_END) - FREE_STEP_BYTES;
+    off_t size = lseek(fd, 0, SEEK_END) - FREE_CHUNK_BYTES;
     while (size > 0 && atomic_load(&n_waiters) == 0 && is_space_ample(fd, size) &&
            ftruncate(fd, size) == 0 && fdatasync(fd) == 0)
-        size -= FREE_STEP_BYTES;
+        size -= FREE_CHUNK_BYTES;
     close(fd);
     atomic_fetch_sub(&n_freeing, 1);
     return NULL;
@@ -234,7 +234,7 @@ void files_close_paced(int fd)
     if (needs_space_now && ftruncate(fd, 0) == 0)
         syncfs(fd);
     if (close_frees_file && !needs_space_now && file.st_size >= LARGE_FILE_BYTES &&
-        thread_start(&thread, "file-remover", free_in_steps, (void *)(intptr_t)fd)) {
+        thread_start(&thread, "file-remover", free_in_chunks, (void *)(intptr_t)fd)) {
         pthread_detach(thread);
         return;
     }
@@ -269,8 +269,8 @@ int files_write(int fd, const void *data, size_t size, uint64_t offset)
 int files_write_paced(int fd, const void *data, size_t size, uint64_t offset)
 {
     int code = files_write(fd, data, size, offset);
-    bool completes_step = offset / WRITE_STEP_BYTES != (offset + size) / WRITE_STEP_BYTES;
-    if (code != 0 || !completes_step)
+    bool completes_chunk = offset / WRITE_CHUNK_BYTES != (offset + size) / WRITE_CHUNK_BYTES;
+    if (code != 0 || !completes_chunk)
         return code;
     return paced_flush_start(fd);
 }

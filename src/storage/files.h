@@ -40,7 +40,7 @@ void files_remove_environment(int *code, const char *path, const char *name);
 
 /* Closes `fd`.  If its file is large and has been unlinked, a plain close would free gigabytes at
  * once, and stall every fsync on the file system for seconds.  So a background thread truncates
- * such a file in steps.  If the disk is nearly full, the function frees the file at once
+ * such a file in chunks.  If the disk is nearly full, the function frees the file at once
  * instead. */
 void files_close_paced(int fd);
 /* Makes the background thread of files_close_paced free all pending files without further pauses,

@@ -117,14 +117,14 @@ struct state_store_ops {
                      struct slice *found_key, struct slice *value);
     /* Moves the cursor to the next key, or with `backward` to the previous key.  Returns
      * ERR_NOT_FOUND at the end of the table.  `value` may be NULL. */
-    enum err (*step)(struct state_cursor *, bool backward, struct slice *found_key,
+    enum err (*move)(struct state_cursor *, bool backward, struct slice *found_key,
                      struct slice *value);
-    /* Skips rows in order to count them, which is faster than calling `step` for each.  Moves the
-     * cursor forward by at most *steps rows, and only over keys below `bound`.  An empty `bound`
-     * means no limit.  The function may stop early, and sets *steps to the number of rows actually
+    /* Skips rows in order to count them, which is faster than calling `move` for each.  Moves the
+     * cursor forward by at most *n_rows rows, and only over keys below `bound`.  An empty `bound`
+     * means no limit.  The function may stop early, and sets *n_rows to the number of rows actually
      * skipped.  It verifies the checksum only of the row where it stops, because the contents of
      * the skipped rows do not affect the count.  A store may leave this function pointer NULL. */
-    enum err (*skip)(struct state_cursor *, struct slice bound, uint64_t *steps,
+    enum err (*skip)(struct state_cursor *, struct slice bound, uint64_t *n_rows,
                      struct slice *found_key);
 
     /* Replaces the whole state with the incoming snapshot, which a SNAPSHOT_VERIFY job must have

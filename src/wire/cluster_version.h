@@ -48,7 +48,7 @@ uint16_t cluster_version_supported(void);
  * including those that it does not change. */
 struct version_rules {
     /* The most operations that one command may have.  It must not exceed PROGRAM_OPS_MAX. */
-    uint32_t steps_max;
+    uint32_t operations_max;
 };
 
 /* Returns the rules of the cluster version `version`, which must be at least CLUSTER_VERSION_FIRST.

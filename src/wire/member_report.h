@@ -51,7 +51,7 @@ const char *degradation_name(enum degradation degradation);
 
 /* The unit in which a member's status report encodes its field `pause_ms`, so that the value fits
  * into one byte. */
-enum { PAUSE_STEP_MS = 100 };
+enum { PAUSE_UNIT_MS = 100 };
 
 /* What a member has recently measured about its disk and its links to the other members. */
 struct measurements {
@@ -78,7 +78,7 @@ struct member_report {
     struct space_report space;
     uint32_t write_ms; /* How long the sender's latest log write took, or has taken so far. */
     /* The longest time for which the sender expects to be unresponsive while it waits for disk
-     * reads.  The receiver adds this time to its timeouts.  The maximum is 255 * PAUSE_STEP_MS. */
+     * reads.  The receiver adds this time to its timeouts.  The maximum is 255 * PAUSE_UNIT_MS. */
     uint32_t pause_ms;
     struct measurements measured;
     uint8_t priority; /* The value of the sender's flag --leader-priority. */

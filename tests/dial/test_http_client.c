@@ -140,7 +140,7 @@ TEST(headers_have_a_limit)
     }
 }
 
-TEST(the_failed_step_is_named)
+TEST(the_failed_operation_is_named)
 {
     expect_failure(HTTP_CLIENT_CONNECT, "cannot connect: Connection refused");
     ck_assert_int_eq(listen(listener, 1), 0);

@@ -89,7 +89,7 @@ static void step(struct raft_event *event)
 {
     struct raft_update before = s.update;
     event->now = s.now;
-    enum raft_status status = raft_step(s.raft, event, &s.update);
+    enum raft_status status = raft_handle(s.raft, event, &s.update);
     check_update(event, status, &before);
     for (uint32_t i = 0; i < s.update.n_msgs; i++) {
         struct raft_msg msg = s.update.msgs[i];

@@ -88,7 +88,7 @@ static void tick(struct core_world *w, uint32_t i, bool wait)
     struct raft_event event = { .type = RAFT_TICK };
     if (wait && n->update.deadline > core_now(w, i))
         w->now_us += (n->update.deadline - core_now(w, i)) * 1000;
-    core_world_step(w, i, &event, NULL);
+    core_world_handle(w, i, &event, NULL);
 }
 
 static void message(struct core_world *w, uint32_t how, uint32_t at)
@@ -134,7 +134,7 @@ static void client_request(struct core_world *w, uint32_t i, uint32_t what, uint
         event.type = RAFT_UNREACHABLE;
         event.unreachable.peer = 1 + more % w->n;
     }
-    core_world_step(w, i, &event, NULL);
+    core_world_handle(w, i, &event, NULL);
 }
 
 static bool is_cut(const struct core_world *w, uint32_t packet)

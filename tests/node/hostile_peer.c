@@ -532,7 +532,7 @@ static void fill_other_small(struct hostile *h, struct frame *frame)
         frame->report.space.entry_bytes = about(h, 100000);
         frame->report.space.wanted_bytes = about(h, 1000);
         frame->report.write_ms = (uint32_t)about(h, 2);
-        frame->report.pause_ms = frame->report.write_ms % 256 * PAUSE_STEP_MS;
+        frame->report.pause_ms = frame->report.write_ms % 256 * PAUSE_UNIT_MS;
         frame->report.measured.log_write_us = (uint32_t)about(h, 1000);
         frame->report.health = (enum health)hostile_random(h, HEALTH_COUNT);
         frame->report.measured.n = (uint8_t)hostile_random(h, MEMBERS_MAX + 1);

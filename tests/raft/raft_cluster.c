@@ -1,5 +1,5 @@
 /* raft_cluster.c - drives several Raft cores with simulated disks and messages, and checks Raft's
- * invariants after every step. */
+ * invariants after every event. */
 #include "raft_cluster.h"
 
 #include <base/blob.h>
@@ -317,7 +317,7 @@ static void release_result_blobs(struct cluster *c, struct cluster_node *n)
         struct cluster_packet *packet = n->held[i];
         n->n_held--;
         memmove(&n->held[i], &n->held[i + 1], (n->n_held - i) * sizeof n->held[0]);
-        release(c, packet); /* a message to itself steps the node again */
+        release(c, packet); /* a message to itself is the next event of the node */
     }
 }
 
@@ -353,7 +353,7 @@ static void hold_split(struct cluster *c, struct cluster_node *n, const struct r
     }
 }
 
-/* ---- the step */
+/* ---- the event */
 
 static void on_trace(void *arg, uint32_t what, const uint64_t v[4])
 {
@@ -370,14 +370,14 @@ static void on_trace(void *arg, uint32_t what, const uint64_t v[4])
         t->c->on_trace(t->c->arg, t->c, t->node, what, v);
 }
 
-static enum raft_status step(struct cluster *c, uint32_t node, const struct raft_event *event,
-                             const struct cluster_entry *entries)
+static enum raft_status handle(struct cluster *c, uint32_t node, const struct raft_event *event,
+                               const struct cluster_entry *entries)
 {
     struct cluster_node *n = c->node[node];
     raft_index commit = n->update.commit;
     raft_term term = n->update.term;
     n->config_before = config_at(c, &n->log, n->log.last);
-    n->status = raft_step(n->raft, event, &n->update);
+    n->status = raft_handle(n->raft, event, &n->update);
     MUST(c, n->update.term >= term, "I16: the term of %llu fell", (unsigned long long)n->id);
     if (n->status == RAFT_INVALID)
         c->coverage.invalid++;
@@ -400,14 +400,14 @@ static enum raft_status step(struct cluster *c, uint32_t node, const struct raft
         }
         hold_split(c, n, &msg);
     }
-    if (c->on_step != NULL)
-        c->on_step(c->arg, c, node);
+    if (c->on_update != NULL)
+        c->on_update(c->arg, c, node);
     enum raft_status status = n->status;
     for (uint32_t i = 0; i < n_cut; i++) {
         struct raft_event sent = { .type = RAFT_SENT, .now = c->now };
         sent.sent.peer = cut[i].to;
         sent.sent.last = cut[i].append.prev + cut[i].append.n;
-        step(c, node, &sent, NULL);
+        handle(c, node, &sent, NULL);
     }
     release_result_blobs(c, n);
     return status;
@@ -427,7 +427,7 @@ enum raft_status cluster_event(struct cluster *c, uint32_t node, const struct ra
                                                            event->propose.kinds[i], NULL },
                                                  .value = ++c->next_value };
     }
-    return step(c, node, event, entries);
+    return handle(c, node, event, entries);
 }
 
 enum raft_status cluster_tick(struct cluster *c, uint32_t node)

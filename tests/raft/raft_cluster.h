@@ -2,7 +2,7 @@
  *
  * A small driver: it keeps each node's log, queues its writes, holds messages until their ticket is
  * durable, and puts what is released on the network, a list from which the test picks.  After every
- * step it checks the invariants of Raft against an oracle: global state that only the test
+ * event it checks the invariants of Raft against an oracle: global state that only the test
  * knows. */
 #ifndef HOLDFAST_TESTS_RAFT_CLUSTER_H
 #define HOLDFAST_TESTS_RAFT_CLUSTER_H
@@ -59,9 +59,9 @@ struct cluster_node {
     bool up;
     struct raft *raft;
     struct raft_config config;
-    struct raft_update update; /* of the last step */
+    struct raft_update update; /* of the last event */
     enum raft_status status;
-    const struct raft_members *config_before; /* in use before the last step */
+    const struct raft_members *config_before; /* in use before the last event */
     struct cluster_log log;                   /* in memory */
     struct cluster_log disk;
     raft_term disk_term;
@@ -108,8 +108,8 @@ struct cluster {
     uint32_t n_reads;
     struct cluster_coverage coverage;
 
-    /* called at each step, if not NULL: after the checks, before anything is released */
-    void (*on_step)(void *arg, struct cluster *c, uint32_t node);
+    /* called at each event, if not NULL: after the checks, before anything is released */
+    void (*on_update)(void *arg, struct cluster *c, uint32_t node);
     void (*on_trace)(void *arg, struct cluster *c, uint32_t node, uint32_t what,
                      const uint64_t v[4]);
     void *arg;
@@ -121,7 +121,7 @@ struct cluster *cluster_new(uint32_t voters, uint32_t learners, uint32_t spares,
                             const struct raft_config *config);
 void cluster_free(struct cluster *c);
 
-/* Steps one node and does what its update asks for. */
+/* Passes an event to one node, and does what its update asks for. */
 enum raft_status cluster_event(struct cluster *c, uint32_t node, const struct raft_event *event);
 enum raft_status cluster_tick(struct cluster *c, uint32_t node);
 enum raft_status cluster_propose(struct cluster *c, uint32_t node, uint32_t n);

@@ -72,10 +72,10 @@ void fixture_fini(struct fixture *f)
     free(f->raft);
 }
 
-enum raft_status fixture_step(struct fixture *f, struct raft_event event)
+enum raft_status fixture_handle(struct fixture *f, struct raft_event event)
 {
     event.now = f->now;
-    f->status = raft_step(f->raft, &event, &f->u);
+    f->status = raft_handle(f->raft, &event, &f->u);
     for (uint32_t i = 0; i < f->u.n_msgs; i++) {
         if (f->u.msgs[i].to != FIXTURE_SELF)
             continue;
@@ -88,7 +88,7 @@ enum raft_status fixture_step(struct fixture *f, struct raft_event event)
 enum raft_status fixture_tick(struct fixture *f, raft_msec ms_later)
 {
     f->now += ms_later;
-    return fixture_step(f, (struct raft_event){ .type = RAFT_TICK });
+    return fixture_handle(f, (struct raft_event){ .type = RAFT_TICK });
 }
 
 enum raft_status fixture_recv(struct fixture *f, struct raft_msg msg, struct terms entries)
@@ -104,7 +104,7 @@ enum raft_status fixture_recv(struct fixture *f, struct raft_msg msg, struct ter
     struct raft_event event = { .type = RAFT_RECV };
     event.recv.msg = &msg;
     event.recv.entries = heads;
-    return fixture_step(f, event);
+    return fixture_handle(f, event);
 }
 
 enum raft_status fixture_append(struct fixture *f, raft_id from, raft_term term, raft_index prev,
@@ -188,28 +188,28 @@ enum raft_status fixture_propose(struct fixture *f, uint32_t n)
     struct raft_event event = { .type = RAFT_PROPOSE };
     event.propose.kinds = kinds;
     event.propose.n = n;
-    return fixture_step(f, event);
+    return fixture_handle(f, event);
 }
 
 enum raft_status fixture_read(struct fixture *f, uint64_t tag)
 {
     struct raft_event event = { .type = RAFT_READ };
     event.read.tag = tag;
-    return fixture_step(f, event);
+    return fixture_handle(f, event);
 }
 
 enum raft_status fixture_transfer(struct fixture *f, raft_id to)
 {
     struct raft_event event = { .type = RAFT_TRANSFER };
     event.transfer.to = to;
-    return fixture_step(f, event);
+    return fixture_handle(f, event);
 }
 
 enum raft_status fixture_unreachable(struct fixture *f, raft_id peer)
 {
     struct raft_event event = { .type = RAFT_UNREACHABLE };
     event.unreachable.peer = peer;
-    return fixture_step(f, event);
+    return fixture_handle(f, event);
 }
 
 enum raft_status fixture_snapshot(struct fixture *f, raft_id from, raft_term term, raft_index base,
@@ -225,7 +225,7 @@ enum raft_status fixture_compacted(struct fixture *f, raft_index last)
 {
     struct raft_event event = { .type = RAFT_COMPACTED };
     event.compacted.last = last;
-    return fixture_step(f, event);
+    return fixture_handle(f, event);
 }
 
 enum raft_status fixture_installed(struct fixture *f, raft_index last, raft_term last_term)
@@ -234,7 +234,7 @@ enum raft_status fixture_installed(struct fixture *f, raft_index last, raft_term
     event.installed.last = last;
     event.installed.last_term = last_term;
     event.installed.members = &f->members;
-    return fixture_step(f, event);
+    return fixture_handle(f, event);
 }
 
 struct raft_members fixture_members(const char *text)
@@ -262,7 +262,7 @@ enum raft_status fixture_change(struct fixture *f, const char *members)
     struct raft_members wanted = fixture_members(members);
     struct raft_event event = { .type = RAFT_CHANGE };
     event.change.members = &wanted;
-    return fixture_step(f, event);
+    return fixture_handle(f, event);
 }
 
 enum raft_status fixture_append_members(struct fixture *f, raft_id from, raft_term term,

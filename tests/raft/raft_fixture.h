@@ -21,8 +21,8 @@ struct fixture {
     struct raft_position mark; /* of a witness; likewise */
     bool stateless;            /* likewise */
     raft_msec now;
-    enum raft_status status;            /* of the last step */
-    struct raft_update u;               /* of the last step */
+    enum raft_status status;            /* of the last event */
+    struct raft_update u;               /* of the last event */
     const struct raft_members *carried; /* the next append's last entry is this configuration */
     uint32_t n_own;
     struct raft_msg own[FIXTURE_OWN_MAX]; /* to itself, waiting for the disk */
@@ -53,7 +53,7 @@ void fixture_boot_compacted(struct fixture *f, raft_term term, raft_index base, 
 void fixture_fini(struct fixture *f);
 
 /* ---- events; each returns the status */
-enum raft_status fixture_step(struct fixture *f, struct raft_event event);
+enum raft_status fixture_handle(struct fixture *f, struct raft_event event);
 enum raft_status fixture_tick(struct fixture *f, raft_msec ms_later);
 enum raft_status fixture_recv(struct fixture *f, struct raft_msg msg, struct terms entries);
 enum raft_status fixture_append(struct fixture *f, raft_id from, raft_term term, raft_index prev,
@@ -86,7 +86,7 @@ enum raft_status fixture_append_members(struct fixture *f, raft_id from, raft_te
 /* The disk has written everything: delivers the server's messages to itself. */
 void fixture_persist(struct fixture *f);
 
-/* ---- short ways to a role; the update afterwards is that of the step which took it there */
+/* ---- short ways to a role; the update afterwards is that of the event which took it there */
 void fixture_become_candidate(struct fixture *f); /* by a timeout; its vote is not yet durable */
 void fixture_become_leader(struct fixture *f);    /* the no-op is not yet durable */
 void fixture_become_follower_of(struct fixture *f, raft_id leader, raft_term term);
@@ -98,7 +98,7 @@ void fixture_lead(struct fixture *f, const char *members);
 void fixture_must_use(const struct fixture *f, const char *members, raft_index index);
 struct raft_progress fixture_progress(const struct fixture *f, raft_id id); /* id 0: not a member */
 
-/* ---- the output of the last step */
+/* ---- the output of the last event */
 const struct raft_msg *fixture_sent(const struct fixture *f, enum raft_msg_type type, raft_id to);
 uint32_t fixture_count(const struct fixture *f, enum raft_msg_type type);
 

@@ -525,7 +525,7 @@ TEST(a_proposed_noop_is_stored_and_committed_like_any_entry)
     static const enum raft_kind noop = RAFT_NOOP;
     struct raft_event event = { .type = RAFT_PROPOSE, .propose = { &noop, 1 } };
     fixture_lead(&f, "1v 2v 3v");
-    ck_assert_int_eq(fixture_step(&f, event), RAFT_OK);
+    ck_assert_int_eq(fixture_handle(&f, event), RAFT_OK);
     ck_assert(f.u.what & RAFT_SAVE_ENTRIES && f.u.what & RAFT_SAVE_NOOP);
     ck_assert_uint_eq(f.u.save.first, 3);
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.n, 1);
@@ -535,7 +535,7 @@ TEST(a_proposed_noop_is_stored_and_committed_like_any_entry)
     fixture_propose(&f, 1);
     ck_assert(!(f.u.what & RAFT_SAVE_NOOP));
     fixture_transfer(&f, 2);
-    ck_assert_int_eq(fixture_step(&f, event), RAFT_NOT_LEADER);
+    ck_assert_int_eq(fixture_handle(&f, event), RAFT_NOT_LEADER);
     fixture_fini(&f);
 }
 

@@ -250,13 +250,13 @@ TEST(a_new_voter_must_have_replied_first)
     struct raft_members wanted = *raft_members(f.raft, NULL, NULL);
     struct raft_event event = { .type = RAFT_CHANGE, .change.members = &wanted };
     wanted.at[wanted.n++] = (struct raft_member){ .id = 4 };
-    ck_assert_int_eq(fixture_step(&f, event), RAFT_OK);
+    ck_assert_int_eq(fixture_handle(&f, event), RAFT_OK);
     fixture_persist(&f);
     accept(2, INCARNATION + 2, 2);
     wanted.at[3].voter = true;
-    ck_assert_int_eq(fixture_step(&f, event), RAFT_BUSY);
+    ck_assert_int_eq(fixture_handle(&f, event), RAFT_BUSY);
     accept(4, INCARNATION + 4, 2);
-    ck_assert_int_eq(fixture_step(&f, event), RAFT_OK);
+    ck_assert_int_eq(fixture_handle(&f, event), RAFT_OK);
     ck_assert_uint_eq(raft_members(f.raft, NULL, NULL)->at[3].incarnation, INCARNATION + 4);
     fixture_fini(&f);
 }
@@ -268,13 +268,13 @@ TEST(the_cluster_version_rises_in_one_entry_and_never_falls)
     struct raft_members wanted = *raft_members(f.raft, NULL, NULL);
     struct raft_event event = { .type = RAFT_CHANGE, .change.members = &wanted };
     wanted.version = 2;
-    ck_assert_int_eq(fixture_step(&f, event), RAFT_OK);
+    ck_assert_int_eq(fixture_handle(&f, event), RAFT_OK);
     ck_assert(!raft_members(f.raft, NULL, NULL)->joint);
     ck_assert_uint_eq(raft_members(f.raft, NULL, NULL)->version, 2);
     fixture_persist(&f);
     accept(2, INCARNATION + 2, 2);
     wanted.version = 1;
-    ck_assert_int_eq(fixture_step(&f, event), RAFT_INVALID);
+    ck_assert_int_eq(fixture_handle(&f, event), RAFT_INVALID);
     fixture_fini(&f);
 }
 
@@ -285,7 +285,7 @@ TEST(progress_is_reset_for_a_learner_with_a_new_disk)
     struct raft_members wanted = *raft_members(f.raft, NULL, NULL);
     struct raft_event event = { .type = RAFT_CHANGE, .change.members = &wanted };
     wanted.at[wanted.n++] = (struct raft_member){ .id = 4 };
-    fixture_step(&f, event);
+    fixture_handle(&f, event);
     accept(4, INCARNATION + 4, 2);
     ck_assert_uint_eq(fixture_progress(&f, 4).match, 2);
     struct raft_msg msg = {

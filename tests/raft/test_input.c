@@ -109,7 +109,7 @@ TEST(invalid_appends_are_refused)
     struct raft_event event = { .type = RAFT_RECV };
     event.recv.msg = &msg;
     event.recv.entries = &odd;
-    ck_assert_int_eq(fixture_step(&f, event), RAFT_INVALID);
+    ck_assert_int_eq(fixture_handle(&f, event), RAFT_INVALID);
     fixture_fini(&f);
 }
 
@@ -187,12 +187,12 @@ TEST(invalid_replies_are_refused_by_a_leader)
     ck_assert_int_eq(fixture_append(&f, 2, 2, 0, 0, NO_TERMS, 0), RAFT_INVALID);
     ck_assert_int_eq(fixture_accept(&f, FIXTURE_SELF, 3), RAFT_INVALID);
     ck_assert_int_eq(f.u.role, RAFT_LEADER);
-    fixture_step(&f, (struct raft_event){ .type = RAFT_UNREACHABLE, .unreachable = { 9 } });
+    fixture_handle(&f, (struct raft_event){ .type = RAFT_UNREACHABLE, .unreachable = { 9 } });
     ck_assert_int_eq(f.status, RAFT_OK); /* may have been a member when it was sent to */
-    fixture_step(&f, (struct raft_event){ .type = RAFT_SENT, .sent = { .peer = 9, .last = 1 } });
+    fixture_handle(&f, (struct raft_event){ .type = RAFT_SENT, .sent = { .peer = 9, .last = 1 } });
     ck_assert_int_eq(f.status, RAFT_OK);
-    fixture_step(&f,
-                 (struct raft_event){ .type = RAFT_UNREACHABLE, .unreachable = { FIXTURE_SELF } });
+    fixture_handle(
+        &f, (struct raft_event){ .type = RAFT_UNREACHABLE, .unreachable = { FIXTURE_SELF } });
     ck_assert_int_eq(f.status, RAFT_INVALID);
     fixture_fini(&f);
 }

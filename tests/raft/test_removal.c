@@ -207,7 +207,7 @@ TEST(a_removed_server_receives_its_removal)
     fixture_tick(&f, 10);
     ck_assert_ptr_nonnull(SENT(RAFT_HEARTBEAT, 2));
     ck_assert_ptr_null(SENT(RAFT_HEARTBEAT, 3)); /* it had its time */
-    fixture_step(&f, (struct raft_event){ .type = RAFT_UNREACHABLE, .unreachable = { 3 } });
+    fixture_handle(&f, (struct raft_event){ .type = RAFT_UNREACHABLE, .unreachable = { 3 } });
     ck_assert_int_eq(f.status, RAFT_OK);
     fixture_accept(&f, 3, 4);
     ck_assert_int_eq(f.status, RAFT_OK);

@@ -124,7 +124,7 @@ TEST(an_unreachable_peer_is_probed_when_it_replies_again)
 {
     lead_and_commit(3);
     fixture_propose(&f, 2);
-    fixture_step(&f, (struct raft_event){ .type = RAFT_UNREACHABLE, .unreachable = { 2 } });
+    fixture_handle(&f, (struct raft_event){ .type = RAFT_UNREACHABLE, .unreachable = { 2 } });
     ck_assert_uint_eq(f.u.n_msgs, 0); /* not at once, or two failures would chase each other */
     ck_assert(progress_of(2).probing);
     fixture_propose(&f, 1);
@@ -143,13 +143,13 @@ TEST(a_partly_sent_append_resumes_where_it_ended)
 {
     lead_and_commit(3);
     fixture_propose(&f, 6); /* 3..8 */
-    fixture_step(&f, (struct raft_event){ .type = RAFT_SENT, .sent = { .peer = 2, .last = 4 } });
+    fixture_handle(&f, (struct raft_event){ .type = RAFT_SENT, .sent = { .peer = 2, .last = 4 } });
     ck_assert_uint_eq(f.u.n_msgs, 0);
     ck_assert_uint_eq(progress_of(2).next, 5);
     fixture_accept(&f, 2, 4);
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.prev, 4);
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.n, 4);
-    fixture_step(&f, (struct raft_event){ .type = RAFT_SENT, .sent = { .peer = 2, .last = 1 } });
+    fixture_handle(&f, (struct raft_event){ .type = RAFT_SENT, .sent = { .peer = 2, .last = 1 } });
     ck_assert_uint_eq(progress_of(2).next, 5); /* what is acknowledged is not sent again */
     fixture_fini(&f);
 }
@@ -192,9 +192,9 @@ TEST(the_first_commit_of_a_term_is_announced_at_once)
 TEST(a_reported_commit_counts_only_for_the_same_entry)
 {
     setup(3, 2, 0, TERMS(1, 2, 2));
-    fixture_step(&f, (struct raft_event){ .type = RAFT_LEARN_COMMIT, .committed = { 2, 1 } });
+    fixture_handle(&f, (struct raft_event){ .type = RAFT_LEARN_COMMIT, .committed = { 2, 1 } });
     ck_assert_uint_eq(f.u.commit, 0);
-    fixture_step(&f, (struct raft_event){ .type = RAFT_LEARN_COMMIT, .committed = { 2, 2 } });
+    fixture_handle(&f, (struct raft_event){ .type = RAFT_LEARN_COMMIT, .committed = { 2, 2 } });
     ck_assert_uint_eq(f.u.commit, 2);
     fixture_fini(&f);
 }

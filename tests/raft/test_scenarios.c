@@ -164,7 +164,7 @@ static void print_message(const struct raft_msg *m)
     }
 }
 
-static void on_step(void *arg, struct cluster *c, uint32_t node)
+static void on_update(void *arg, struct cluster *c, uint32_t node)
 {
     (void)arg;
     const struct cluster_node *n = c->node[node];
@@ -269,7 +269,7 @@ static void command_cluster(void)
                            (uint32_t)option("spares", 0), &config);
     script.c->split = (uint32_t)option("split", 0);
     script.c->on_trace = on_trace;
-    script.c->on_step = on_step;
+    script.c->on_update = on_update;
     for (uint32_t i = 0; i < script.c->n; i++)
         cluster_tick(script.c, i);
 }

@@ -300,7 +300,7 @@ TEST(lost_appends_that_were_compacted_need_a_snapshot)
             ck_assert_uint_eq(f.u.n_msgs, 0); /* not before it shows itself */
         } else if (how == 1) {
             struct raft_event sent = { .type = RAFT_SENT, .sent = { .peer = 3, .last = 6 } };
-            fixture_step(&f, sent);
+            fixture_handle(&f, sent);
         } else if (how == 2) {
             fixture_refuse(&f, 3, 8, 6, 4);
             ck_assert_ptr_nonnull(SENT(RAFT_SNAPSHOT, 3));
@@ -532,7 +532,7 @@ TEST(a_candidate_steps_down_if_the_snapshot_removes_its_vote)
     event.installed.last = 9;
     event.installed.last_term = 4;
     event.installed.members = &others;
-    ck_assert_int_eq(fixture_step(&f, event), RAFT_OK);
+    ck_assert_int_eq(fixture_handle(&f, event), RAFT_OK);
     ck_assert(f.u.what & RAFT_NEW_MEMBERS);
     ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
     ck_assert_uint_eq(f.u.term, 5);

@@ -258,7 +258,7 @@ TEST(a_leader_with_a_stalled_disk_steps_down)
 {
     setup(3, 1, 0, TERMS(1));
     fixture_become_leader(&f);
-    fixture_step(&f, (struct raft_event){ .type = RAFT_DISK, .disk = { .stalled = true } });
+    fixture_handle(&f, (struct raft_event){ .type = RAFT_DISK, .disk = { .stalled = true } });
     ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
     ck_assert_uint_eq(f.trace_v[RAFT_TRACE_STEP_DOWN][0], RAFT_STEP_DOWN_DISK);
     for (uint32_t i = 0; i < 10; i++) {
@@ -268,7 +268,7 @@ TEST(a_leader_with_a_stalled_disk_steps_down)
     }
     fixture_vote(&f, 2, 3, 9, 2); /* it votes: the reply waits for the disk anyway */
     ck_assert(SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
-    fixture_step(&f, (struct raft_event){ .type = RAFT_DISK });
+    fixture_handle(&f, (struct raft_event){ .type = RAFT_DISK });
     fixture_tick(&f, 200);
     ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE);
     fixture_fini(&f);
@@ -296,7 +296,7 @@ TEST(a_candidate_that_has_timed_out_still_counts_the_votes_of_its_term)
 
 static void measure(uint32_t round_trip_ms, uint32_t write_ms)
 {
-    fixture_step(
+    fixture_handle(
         &f, (struct raft_event){ .type = RAFT_LATENCY, .latency = { round_trip_ms, write_ms, 0 } });
 }
 
@@ -624,7 +624,7 @@ TEST(timeout_now_starts_an_election_immediately)
     fixture_fini(&f);
 
     setup(3, 2, 0, TERMS(1));
-    fixture_step(&f, (struct raft_event){ .type = RAFT_DISK, .disk = { .stalled = true } });
+    fixture_handle(&f, (struct raft_event){ .type = RAFT_DISK, .disk = { .stalled = true } });
     fixture_recv(&f, msg, NO_TERMS);
     ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
     fixture_fini(&f);

@@ -63,13 +63,13 @@ static enum err seek(struct state_cursor *cursor, struct slice key, bool backwar
     return cursor->store->inner->ops->seek(cursor->inner, key, backward, found_key, value);
 }
 
-static enum err step(struct state_cursor *cursor, bool backward, struct slice *found_key,
+static enum err move(struct state_cursor *cursor, bool backward, struct slice *found_key,
                      struct slice *value)
 {
     cursor->store->rows[cursor->table]++;
     if (fails(cursor->store))
         return ERR_IO;
-    return cursor->store->inner->ops->step(cursor->inner, backward, found_key, value);
+    return cursor->store->inner->ops->move(cursor->inner, backward, found_key, value);
 }
 
 struct counting_store counting_store_of(struct state_store *inner)
@@ -81,7 +81,7 @@ struct counting_store counting_store_of(struct state_store *inner)
         .cursor_open = cursor_open,
         .cursor_close = cursor_close,
         .seek = seek,
-        .step = step,
+        .move = move,
     };
     return (struct counting_store){ .base.ops = &ops, .inner = inner };
 }

@@ -311,7 +311,7 @@ static inline uint64_t count_rows(struct state_store *store, enum state_table ta
     struct state_cursor *cursor = store->ops->cursor_open(store, table);
     enum err err = store->ops->seek(cursor, slice_of(NULL, 0), false, &key, NULL);
     for (; err == OK; n++)
-        err = store->ops->step(cursor, false, &key, NULL);
+        err = store->ops->move(cursor, false, &key, NULL);
     ck_assert_int_eq(err, ERR_NOT_FOUND);
     store->ops->cursor_close(cursor);
     store->ops->read_end(store);

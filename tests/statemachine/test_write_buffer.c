@@ -90,10 +90,10 @@ TEST(seeks_find_neighbours_in_their_own_table)
         }
     }
     struct buffer_entry *node = buffer_seek(&buffer, TABLE_KEYS, slice_text("b"), false);
-    ck_assert_ptr_null(buffer_step(node, true));
-    node = buffer_step(buffer_step(node, false), false);
+    ck_assert_ptr_null(buffer_neighbor(node, true));
+    node = buffer_neighbor(buffer_neighbor(node, false), false);
     ck_assert(slice_equal(buffer_key(node), slice_text("ff")));
-    ck_assert_ptr_null(buffer_step(node, false));
+    ck_assert_ptr_null(buffer_neighbor(node, false));
     buffer_clear(&buffer);
 }
 
@@ -127,7 +127,7 @@ TEST(keys_are_ordered_bytewise)
         ck_assert(slice_equal(buffer_key(buffer_find(&buffer, TABLE_KEYS, bytes)), bytes));
     }
     struct buffer_entry *node = buffer_seek(&buffer, TABLE_KEYS, slice_of(NULL, 0), false), *next;
-    for (; (next = buffer_step(node, false)) != NULL; node = next)
+    for (; (next = buffer_neighbor(node, false)) != NULL; node = next)
         ck_assert_int_lt(slice_compare(buffer_key(node), buffer_key(next)), 0);
     ck_assert_uint_gt(buffer.n, 1000);
     buffer_clear(&buffer);

@@ -265,13 +265,13 @@ static void walk_keys(struct state_cursor *cursor, const char *from, bool backwa
     struct slice key, value;
     size_t used = 0;
     enum err err = ops->seek(cursor, slice_text(from), backward, &key, &value);
-    for (; err == OK; err = ops->step(cursor, backward, &key, &value)) {
+    for (; err == OK; err = ops->move(cursor, backward, &key, &value)) {
         memcpy(out + used, key.data, key.size);
         used += key.size;
         ck_assert(slice_equal(key, value)); /* each test value is its key */
     }
     ck_assert_int_eq(err, ERR_NOT_FOUND);
-    ck_assert_int_eq(ops->step(cursor, backward, &key, &value), ERR_NOT_FOUND);
+    ck_assert_int_eq(ops->move(cursor, backward, &key, &value), ERR_NOT_FOUND);
     out[used] = '.';
     out[used + 1] = '\0';
 }
@@ -300,7 +300,7 @@ LOOP_TEST(cursors_iterate_in_both_directions_from_any_key, 0, KINDS)
     ck_assert_int_eq(h.state->ops->read_begin(h.state), OK);
     struct state_cursor *cursor = h.state->ops->cursor_open(h.state, TABLE_KEYS);
     struct slice key, value;
-    ck_assert_int_eq(h.state->ops->step(cursor, false, &key, &value), ERR_NOT_FOUND);
+    ck_assert_int_eq(h.state->ops->move(cursor, false, &key, &value), ERR_NOT_FOUND);
     for (size_t i = 0; i < sizeof walks / sizeof *walks; i++) {
         char found[32];
         walk_keys(cursor, walks[i].from, walks[i].backward, found);
@@ -310,9 +310,9 @@ LOOP_TEST(cursors_iterate_in_both_directions_from_any_key, 0, KINDS)
     /* Changing direction. */
     ck_assert_int_eq(h.state->ops->seek(cursor, slice_text("c"), false, &key, &value), OK);
     expect_slice(key, "d");
-    ck_assert_int_eq(h.state->ops->step(cursor, true, &key, &value), OK);
+    ck_assert_int_eq(h.state->ops->move(cursor, true, &key, &value), OK);
     expect_slice(key, "bb");
-    ck_assert_int_eq(h.state->ops->step(cursor, false, &key, &value), OK);
+    ck_assert_int_eq(h.state->ops->move(cursor, false, &key, &value), OK);
     expect_slice(key, "d");
     h.state->ops->cursor_close(cursor);
 
@@ -371,7 +371,7 @@ LOOP_TEST(a_batch_can_hold_ten_thousand_keys, 0, KINDS)
     struct slice key, value;
     enum err err = h.state->ops->seek(cursor, slice_of(NULL, 0), false, &key, &value);
     unsigned seen = 0;
-    for (; err == OK; err = h.state->ops->step(cursor, false, &key, &value), seen++)
+    for (; err == OK; err = h.state->ops->move(cursor, false, &key, &value), seen++)
         expect_slice(key, keys[2 * seen + 1]);
     ck_assert_int_eq(err, ERR_NOT_FOUND);
     ck_assert_uint_eq(seen, KEYS / 2);

@@ -133,7 +133,7 @@ LOOP_TEST(a_flipped_bit_in_a_value_is_corruption, 0, KINDS)
     struct state_cursor *cursor = h.state->ops->cursor_open(h.state, TABLE_KEYS);
     ck_assert_int_eq(h.state->ops->seek(cursor, slice_text("b"), false, &key, &value), ERR_CORRUPT);
     ck_assert_int_eq(h.state->ops->seek(cursor, slice_text("a"), false, &key, &value), OK);
-    ck_assert_int_eq(h.state->ops->step(cursor, false, &key, &value), ERR_CORRUPT);
+    ck_assert_int_eq(h.state->ops->move(cursor, false, &key, &value), ERR_CORRUPT);
     h.state->ops->cursor_close(cursor);
     h.state->ops->read_end(h.state);
     harness_fini(&h);
@@ -198,7 +198,7 @@ static int count_below(const char *bound)
     ck_assert_int_eq(ops->seek(cursor, slice_of(NULL, 0), false, &key, NULL), OK);
     enum err err = ops->skip(cursor, slice_text(bound), &steps, &key);
     if (err == OK)
-        err = ops->step(cursor, false, &key, NULL);
+        err = ops->move(cursor, false, &key, NULL);
     ops->cursor_close(cursor);
     ops->read_end(h.state);
     return err == ERR_CORRUPT ? -1 : (int)steps;
@@ -271,7 +271,7 @@ static int count_in_runs(struct slice bound, uint64_t most, int *runs)
         ck_assert_uint_le(steps, most);
         n += 1 + steps;
         if (err == OK)
-            err = ops->step(cursor, false, &key, NULL);
+            err = ops->move(cursor, false, &key, NULL);
     }
     ops->cursor_close(cursor);
     ops->read_end(h.state);

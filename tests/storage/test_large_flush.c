@@ -44,7 +44,7 @@ static void verify(void)
         expect_slice(key, text);
         ck_assert_uint_eq(value.size, SIZE);
         ck_assert_mem_eq(value.data, values[version[i]], SIZE);
-        err = h.state->ops->step(cursor, false, &key, &value);
+        err = h.state->ops->move(cursor, false, &key, &value);
     }
     ck_assert_int_eq(err, ERR_NOT_FOUND);
     h.state->ops->cursor_close(cursor);

@@ -99,7 +99,7 @@ static void compare_walk(struct state_store *const stores[2], enum state_table t
         ck_assert(slice_equal(values[0], values[1]));
         backward ^= turns && below(3) == 0;
         for (int i = 0; i < 2; i++)
-            errs[i] = stores[i]->ops->step(cursors[i], backward, &keys[i], &values[i]);
+            errs[i] = stores[i]->ops->move(cursors[i], backward, &keys[i], &values[i]);
     }
     ck_assert_int_eq(errs[0], errs[1]);
     for (int i = 0; i < 2; i++)
@@ -170,7 +170,7 @@ TEST(many_keys_with_a_long_common_prefix_stay_in_order)
         struct slice key, value;
         unsigned n = 0;
         enum err err = ops->seek(cursor, slice_of(NULL, 0), backward, &key, &value);
-        for (; err == OK; err = ops->step(cursor, backward, &key, &value), n++) {
+        for (; err == OK; err = ops->move(cursor, backward, &key, &value), n++) {
             snprintf(keys[0], sizeof keys[0], "%0*u", SIZE, backward ? KEYS - 1 - n : n);
             if (!slice_equal(key, slice_text(keys[0])))
                 ck_abort_msg("key number %u is out of order", n);

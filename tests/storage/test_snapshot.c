@@ -416,7 +416,7 @@ static uint64_t walk_from(struct state_store *store, const char *start, unsigned
     struct state_cursor *cursor = store->ops->cursor_open(store, TABLE_KEYS);
     for (unsigned i = 0; i < 4; i++, directions /= 2) {
         enum err err =
-            i > 0 ? store->ops->step(cursor, directions % 2, &key, &value)
+            i > 0 ? store->ops->move(cursor, directions % 2, &key, &value)
                   : store->ops->seek(cursor, slice_text(start), directions % 2, &key, &value);
         hash = err == OK ? checksum(checksum(hash, key), value) : hash + err;
     }
@@ -535,7 +535,7 @@ static enum err held_load(struct state_store *store)
     ck_assert_int_eq(store->ops->read_begin(store), OK);
     struct state_cursor *cursor = store->ops->cursor_open(store, TABLE_KEYS);
     enum err err = store->ops->seek(cursor, slice_text("key"), false, &key, &value);
-    for (; err == OK; err = store->ops->step(cursor, false, &key, &value))
+    for (; err == OK; err = store->ops->move(cursor, false, &key, &value))
         held.rows_after++;
     store->ops->cursor_close(cursor);
     store->ops->read_end(store);

@@ -217,19 +217,20 @@ static void write_operations(struct audit_line *line, const struct op *op,
     uint32_t listed = 0, left_out = 0;
     json_open(&line->json, "operations", '[');
     for (uint32_t i = 0; i < command->n; i++) {
-        const struct kv_op *step = &command->ops[i];
-        const struct kv_result *step_result =
+        const struct kv_op *operation = &command->ops[i];
+        const struct kv_result *operation_result =
             result != NULL && i < result->n ? &result->results[i] : NULL;
-        bool skipped = step_result != NULL && step_result->type == KV_SKIP;
-        if (skipped || step->type == KV_SKIP || !(line->refused || kv_op_writes(step)))
+        bool skipped = operation_result != NULL && operation_result->type == KV_SKIP;
+        if (skipped || operation->type == KV_SKIP || !(line->refused || kv_op_writes(operation)))
             continue;
         if (line->detail == AUDIT_BRIEF && listed >= BRIEF_ITEMS) {
             left_out++;
             continue;
         }
         listed++;
-        share_key_bytes(line, command->n, count_keys(step));
-        write_operation(line, step, step_result != NULL ? step_result->value : slice_of(NULL, 0));
+        share_key_bytes(line, command->n, count_keys(operation));
+        write_operation(line, operation,
+                        operation_result != NULL ? operation_result->value : slice_of(NULL, 0));
     }
     json_close(&line->json, ']');
     if (left_out > 0) {

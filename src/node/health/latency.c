@@ -116,7 +116,7 @@ uint32_t latency_pause_ms(const struct node *node)
     if (node->state->exceeds_memory)
         ms = PAUSE_ESTIMATE_MAX_MS;
     ms = max_u64(ms, PEAK_WAIT_FACTOR * node->latency->peak_wait_us / 1000);
-    return (uint32_t)min_u64(ms - ms % PAUSE_STEP_MS, PAUSE_MAX_MS);
+    return (uint32_t)min_u64(ms - ms % PAUSE_UNIT_MS, PAUSE_MAX_MS);
 }
 
 /* Returns the time to add to this node's timeouts, to allow for nodes that fall silent while they
@@ -237,7 +237,7 @@ void latency_run(struct node *node)
     struct raft_latency majority = measure(node, now_ms);
     if (memcmp(&majority, &latency->majority, sizeof majority) != 0) {
         latency->majority = majority;
-        core_step(node, &(struct raft_event){ .type = RAFT_LATENCY, .latency = majority }, NULL);
+        core_handle(node, &(struct raft_event){ .type = RAFT_LATENCY, .latency = majority }, NULL);
     }
     uint64_t wait_us = latency_page_wait_us(node) - latency->waited_us;
     latency->waited_us += wait_us;

@@ -37,7 +37,7 @@ enum {
     BACKOFF_RESET_TIMEOUTS = 2 * BACKOFF_MAX_TIMEOUTS,
     /* When candidates for the next leader are compared, their round-trip times are rounded down to
      * a multiple of this value, to ignore noise. */
-    DISTANCE_STEP_US = 10 * 1000,
+    DISTANCE_UNIT_US = 10 * 1000,
 };
 
 static const struct {
@@ -170,7 +170,7 @@ static struct rank rank_of(const struct node *node, const struct raft_progress *
     bool has_failed = l->last.term == node->term && l->last.to == member->id;
     bool lacks_majority = !reaches_majority(node, member->id);
     uint64_t priority = peers_find(node, member->id)->report.priority;
-    uint64_t distance = reports_majority_us(node, member->id) / DISTANCE_STEP_US;
+    uint64_t distance = reports_majority_us(node, member->id) / DISTANCE_UNIT_US;
     /* In a `struct rank`, lower values are better.  But a higher priority, a longer log and a later
      * contact make a better successor, so those three are subtracted from UINT64_MAX. */
     return (struct rank){ { has_failed, health_of(node, member->id), lacks_majority,
@@ -262,7 +262,7 @@ raft_id leadership_yield(struct node *node, struct yield yield)
         return 0;
     raft_id to = choose_successor(node, &yield);
     struct raft_event event = { .type = RAFT_TRANSFER, .transfer.to = to };
-    if (to == 0 || core_step(node, &event, NULL) != RAFT_OK)
+    if (to == 0 || core_handle(node, &event, NULL) != RAFT_OK)
         return 0;
     bool is_planned = yield.reason <= YIELD_STOPPING;
     log_write(is_planned ? LOG_LEVEL_INFO : LOG_LEVEL_WARN, "handing over leadership",
@@ -309,7 +309,8 @@ static void check_fitness(struct node *node)
 {
     bool is_unfit = is_unfit_due_to_links(node) || !modes_is_fit_to_lead(node);
     if (is_unfit != node->leadership->is_unfit)
-        core_step(node, &(struct raft_event){ .type = RAFT_DISK, .disk.stalled = is_unfit }, NULL);
+        core_handle(node, &(struct raft_event){ .type = RAFT_DISK, .disk.stalled = is_unfit },
+                    NULL);
     node->leadership->is_unfit = is_unfit;
 }
 

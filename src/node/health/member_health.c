@@ -29,7 +29,8 @@ enum health health_own(const struct node *node)
         return HEALTH_STOPPING;
     if (node_is_behind(node))
         return HEALTH_BEHIND;
-    if (space->report.free_bytes < space->step_bytes || node->best_reportable_health == HEALTH_FULL)
+    if (space->report.free_bytes < space->granule_bytes ||
+        node->best_reportable_health == HEALTH_FULL)
         return HEALTH_FULL;
     if (node->modes.rewriting)
         return HEALTH_DEFRAGMENTING;

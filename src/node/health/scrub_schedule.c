@@ -56,7 +56,7 @@ void scrub_run(struct node *node)
     struct scrub *scrub = node->scrub;
     const struct space_sample *space = space_last_sample(node);
     bool writes_need_space =
-        space->state.space.pinned_bytes > space->report.free_bytes + space->step_bytes;
+        space->state.space.pinned_bytes > space->report.free_bytes + space->granule_bytes;
     if (scrub->running && !scrub->ending && writes_need_space) {
         scrub->ending = true;
         scrub->end_job = (struct snapshot_job){ .type = SNAPSHOT_END_SCRUB };

@@ -14,7 +14,7 @@
 #include <raft/raft.h>
 #include <storage/log_store.h>
 
-/* The most writes that may be pending. Each step of the Raft core adds at most one. */
+/* The most writes that may be pending. Each event of the Raft core adds at most one. */
 enum { LOG_WRITES_MAX = 256 };
 
 void log_writer_start(struct node *node, const struct log_boot *log);

@@ -103,8 +103,8 @@ void plan_append_noop(struct node *node, raft_index test_index)
     /* Do not pile up no-ops behind an uncommitted one, or behind queued log writes. */
     bool has_backlog = node->commit < last || node->n_log_writes > 1;
     if (lacks_test_entry && !has_backlog)
-        core_step(node, &(struct raft_event){ .type = RAFT_PROPOSE, .propose = { &noop, 1 } },
-                  NULL);
+        core_handle(node, &(struct raft_event){ .type = RAFT_PROPOSE, .propose = { &noop, 1 } },
+                    NULL);
 }
 
 /* Returns OK if a majority of the voters can store writes, both now and after the change `plan`. */
@@ -585,7 +585,7 @@ bool plan_can_propose(const struct node *node)
 enum raft_status plan_propose(struct node *node, const struct plan *plan)
 {
     struct raft_event event = { .type = RAFT_CHANGE, .change.members = &plan->to.members };
-    return core_step(node, &event, &(struct source){ .configuration = &plan->to });
+    return core_handle(node, &event, &(struct source){ .configuration = &plan->to });
 }
 
 bool plan_transfer_if_leaving(struct node *node, const struct plan *plan)

@@ -1,7 +1,7 @@
 /* raft_core.c - passes events to the Raft core, and carries out the update that the core returns.
  *
  * This file builds the log write and sends the messages that the update asks for.  All other
- * effects, such as a new leader or a confirmed read, go to node.c through node->on_step. */
+ * effects, such as a new leader or a confirmed read, go to node.c through node->on_update. */
 
 #include <node/replication/raft_core.h>
 
@@ -28,8 +28,8 @@
 #include <string.h>
 
 struct core {
-    struct raft_update update; /* The update that the last step has returned. */
-    bool stepping;
+    struct raft_update update; /* The update for the last event. */
+    bool is_handling;
     /* The last term in which this node, as the new leader, reported to the Raft core which peers
      * are unreachable (report_silent_peers).  That is done once per term. */
     raft_term silent_reported_term;
@@ -58,7 +58,7 @@ void core_start(struct node *node, const struct raft_config *config, struct raft
     node->commit = boot->commit;
 }
 
-/* ---- building the log write that a step asks for */
+/* ---- building the log write that an update asks for */
 
 /* Encodes one log entry for each client write in `ops`. All entries point into one shared buffer,
  * so a batch needs a single allocation. */
@@ -173,8 +173,8 @@ static void add_base(struct node *node, struct log_job *job, const struct source
         configs_install(node, u->save.base, source->configuration, u->save.keep);
 }
 
-/* Builds the log write that the last step of the Raft core has asked for.  Returns NULL if no write
- * is needed. */
+/* Builds the log write that the last update of the Raft core has asked for.  Returns NULL if no
+ * write is needed. */
 static struct log_job *prepare_write(struct node *node, const struct source *source)
 {
     const struct raft_update *u = &node->core->update;
@@ -281,7 +281,8 @@ static bool is_part_of_election(const struct raft_event *event)
             event->recv.msg->type == RAFT_TIMEOUT_NOW);
 }
 
-enum raft_status core_step(struct node *node, struct raft_event *event, const struct source *source)
+enum raft_status core_handle(struct node *node, struct raft_event *event,
+                             const struct source *source)
 {
     static const struct source nothing;
     struct core *core = node->core;
@@ -289,18 +290,18 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
     enum raft_role role = node->role;
     raft_id leader = node->leader;
     raft_term term = node->term;
-    ASSERT(!core->stepping);
+    ASSERT(!core->is_handling);
     /* A node that must not vote must not be elected either.  So drop the votes that it receives, as
      * well as the requests for its vote.  That includes its own vote, which the outbox loops back
      * to it as a message. */
     if (!modes_can_vote(node) && is_part_of_election(event))
         return RAFT_INVALID;
-    core->stepping = true;
+    core->is_handling = true;
     event->now = node_now(node);
     event->first_version = configs_first_version(node);
-    enum raft_status status = raft_step(node->raft, event, &core->update);
+    enum raft_status status = raft_handle(node->raft, event, &core->update);
     if (status != RAFT_OK) {
-        core->stepping = false;
+        core->is_handling = false;
         return status;
     }
     node->term = u->term;
@@ -323,16 +324,16 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
     log_role(node, role, leader);
     if (u->what & RAFT_NEW_MEMBERS)
         configs_log(node);
-    node->on_step(node, u, u->leader != leader || u->term != term);
+    node->on_update(node, u, u->leader != leader || u->term != term);
     if (u->what & (RAFT_COMMITTED | RAFT_NEW_ROLE))
         node_wake(node);
-    core->stepping = false;
+    core->is_handling = false;
     return status;
 }
 
-bool core_is_stepping(const struct node *node)
+bool core_is_handling(const struct node *node)
 {
-    return node->core->stepping;
+    return node->core->is_handling;
 }
 
 raft_ticket core_last_ticket(const struct node *node)
@@ -360,9 +361,9 @@ uint64_t core_deadline(const struct node *node)
     return node->core->update.deadline;
 }
 
-static void step(struct node *node, struct raft_event event)
+static void handle(struct node *node, struct raft_event event)
 {
-    enum raft_status status = core_step(node, &event, NULL);
+    enum raft_status status = core_handle(node, &event, NULL);
     ASSERT(status != RAFT_INVALID || event.type == RAFT_RECV);
 }
 
@@ -376,7 +377,7 @@ static void report_silent_peers(struct node *node)
         struct raft_event event = { .type = RAFT_UNREACHABLE };
         event.unreachable.peer = node->peers[i].id;
         if (node->peers[i].silent)
-            step(node, event);
+            handle(node, event);
     }
 }
 
@@ -384,9 +385,9 @@ void core_run(struct node *node)
 {
     struct raft_msg loopback;
     if (node_now(node) >= node->core->update.deadline)
-        step(node, (struct raft_event){ .type = RAFT_TICK });
+        handle(node, (struct raft_event){ .type = RAFT_TICK });
     while (outbox_take_loopback(node, &loopback))
-        step(node, (struct raft_event){ .type = RAFT_RECV, .recv.msg = &loopback });
+        handle(node, (struct raft_event){ .type = RAFT_RECV, .recv.msg = &loopback });
     if (node->role == RAFT_LEADER && node->core->silent_reported_term != node->term)
         report_silent_peers(node);
     for (uint32_t i = 0; i < node->n_peers; i++) {
@@ -394,6 +395,6 @@ void core_run(struct node *node)
         raft_index last = peer->resend_after;
         peer->resend_after = 0;
         if (last != 0)
-            step(node, (struct raft_event){ .type = RAFT_SENT, .sent = { peer->id, last } });
+            handle(node, (struct raft_event){ .type = RAFT_SENT, .sent = { peer->id, last } });
     }
 }

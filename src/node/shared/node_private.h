@@ -10,7 +10,7 @@
  *   snapshot/     sends and fetches snapshots; backups; defragmentation
  *   health/       diverged data, degraded nodes, measured latencies, scrubs, repairs
  *   space/        disk space: what may be written, and what happens when it runs out
- *   replication/  steps the Raft core; writes, applies and compacts the log
+ *   replication/  drives the Raft core; writes, applies and compacts the log
  *   peers.c       the table of other nodes
  *
  * As exceptions, any module may read the configurations and the free disk space, and may ask
@@ -81,7 +81,7 @@ struct node {
      * the disk) at the start of this event loop iteration. */
     uint64_t state_waited_us, log_waited_us;
 
-    /* ---- Raft, as of the last step of the core */
+    /* ---- Raft, as of the core's last event */
 
     raft_term term;
     raft_id leader; /* 0 if no leader is known. */
@@ -185,7 +185,7 @@ struct node {
     /* Called after the Raft core has processed an event.  The callback must not pass the core
      * another event.  `new_leader` is true if node->term or node->leader has changed, even to "no
      * leader". */
-    void (*on_step)(struct node *node, const struct raft_update *update, bool new_leader);
+    void (*on_update)(struct node *node, const struct raft_update *update, bool new_leader);
     /* Returns a finished request to its submitter.  Modules call it through node_complete. */
     void (*complete)(struct node *node, struct op *op);
     /* Continues a request that was passed to reads_submit_barrier.  By now this node has applied

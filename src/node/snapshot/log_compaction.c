@@ -9,8 +9,8 @@
  * 8000.  A reachable follower that has stored only 7500 lowers the goal to 7500.  A follower below
  * 7000 is too far behind, and will get a snapshot.
  *
- * The log is shortened in small steps that share a transaction with new entries (log_writer.c), so
- * no client waits for a large deletion. */
+ * The log is shortened in small batches that share a transaction with new entries (log_writer.c),
+ * so no client waits for a large deletion. */
 #include <node/snapshot/log_compaction.h>
 
 #include <base/arithmetic.h>
@@ -26,7 +26,7 @@
 #include <statemachine/statemachine.h>
 
 enum {
-    STEP_ENTRIES = 512, /* One write of the log drops at most this many entries. */
+    BATCH_ENTRIES = 512, /* One write of the log drops at most this many entries. */
     /* Entries kept for lagging followers may fill 1/KEEP_DIVISOR of the log's space. */
     KEEP_DIVISOR = 4,
     /* A follower that is fetching a snapshot will next need the log entries after that snapshot.
@@ -37,11 +37,11 @@ enum {
     /* The log may keep this many times the usual number of entries, if a reachable follower still
      * needs them. */
     FOLLOWER_KEEP_FACTOR = 2,
-    /* Compaction drops old entries in batches: it raises `goal` only by a minimum step or more.
-     * The minimum step is the number of entries that the log normally keeps, divided by
-     * GOAL_STEP_DIVISOR, and capped at GOAL_STEP_MAX. */
-    GOAL_STEP_DIVISOR = 10,
-    GOAL_STEP_MAX = 10000,
+    /* Compaction raises `goal` only by a minimum batch or more.
+     * The minimum batch is the number of entries that the log normally keeps, divided by
+     * GOAL_BATCH_DIVISOR, and capped at GOAL_BATCH_MAX. */
+    GOAL_BATCH_DIVISOR = 10,
+    GOAL_BATCH_MAX = 10000,
     /* The average size of an entry counts as unknown while the log has fewer entries than this. */
     ENTRIES_FOR_A_MEAN = 16,
     /* A follower counts as reachable if it has answered within this many network timeouts. */
@@ -126,17 +126,17 @@ static void move_goal(struct node *node)
     uint64_t capacity = sample->log.used_bytes + sample->log_free_bytes;
     uint64_t keep_bytes = min_u64(node->config.log_keep_bytes, capacity / KEEP_DIVISOR);
     uint64_t keep = node->config.log_keep;
-    uint64_t step = 1;
+    uint64_t batch = 1;
     raft_index goal = durable;
     if (!sample->is_log_short) {
         if (entry_bytes > 0)
             keep = min_u64(keep, keep_bytes / entry_bytes);
-        step = min_u64(keep / GOAL_STEP_DIVISOR + 1, GOAL_STEP_MAX);
+        batch = min_u64(keep / GOAL_BATCH_DIVISOR + 1, GOAL_BATCH_MAX);
         raft_index floor = saturating_sub(durable, saturating_product(keep, FOLLOWER_KEEP_FACTOR));
         goal = retain_for_followers(node, saturating_sub(durable, keep), floor);
         goal = retain_for_snapshots(node, goal, keep_bytes, entry_bytes);
     }
-    if (goal >= c->goal + step)
+    if (goal >= c->goal + batch)
         c->goal = goal;
 }
 
@@ -167,7 +167,7 @@ void compact_run(struct node *node)
     move_goal(node);
     if (c->base >= c->goal || log_writer_is_dropping(node))
         return;
-    raft_index last = min_u64(c->goal, c->base + STEP_ENTRIES);
+    raft_index last = min_u64(c->goal, c->base + BATCH_ENTRIES);
     /* Compacting up to `last` requires the term of that entry, but the Raft core may have forgotten
      * the terms of the log's oldest entries.  In that case, compact further, up to the first entry
      * whose term is known.  But do not pass `c->goal`, the last entry that may be dropped. */
@@ -179,7 +179,7 @@ void compact_run(struct node *node)
     if (term == 0)
         return; /* The term is unknown, so nothing can be dropped yet. */
     term_history_save(node, last);
-    if (core_step(node, &event, NULL) != RAFT_OK)
+    if (core_handle(node, &event, NULL) != RAFT_OK)
         return;
     c->base = last;
     log_writer_drop(node, last, term);

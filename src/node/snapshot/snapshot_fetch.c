@@ -464,7 +464,7 @@ static bool core_accepts(struct node *node)
                     fetch->info.revision >= statemachine_revision(node->sm);
     if (would_lose_data || !is_newer)
         return false;
-    return core_step(node, &event, &source) == RAFT_OK && core_last_ticket(node) != 0;
+    return core_handle(node, &event, &source) == RAFT_OK && core_last_ticket(node) != 0;
 }
 
 static void on_begun(struct node *node, const struct snapshot_job *job)

@@ -109,7 +109,7 @@ static void sample_state(struct node *node)
     sample->report.free_bytes = budget.free_bytes;
     sample->report.wanted_bytes = allocator->demand.wanted_bytes;
     sample->reserve_bytes = budget.reserve_bytes;
-    sample->step_bytes = space_budget_step(&facts.file);
+    sample->granule_bytes = space_budget_granule(&facts.file);
     sample->is_tight = budget.is_tight;
     if (!facts.file.blocked)
         space->unblocked_ms = sample->at_ms;
@@ -270,7 +270,7 @@ bool space_reserve_for_log(struct node *node, uint64_t bytes)
      * transaction prevents that reuse (`pinned_bytes` > 0), so take a new sample before every
      * append in that case. */
     bool is_sample_outdated =
-        space->appended_bytes >= space_budget_step(file) || file->pinned_bytes > 0;
+        space->appended_bytes >= space_budget_granule(file) || file->pinned_bytes > 0;
     if (is_sample_outdated || !log_can_append(space, bytes))
         space_sample_now(node);
     if (!log_can_append(space, bytes)) {
@@ -345,9 +345,9 @@ void space_run(struct node *node)
     node->modes.space_stalled = is_stalled;
     if (has_stall_changed)
         space->stalled_since_ms = now_ms;
-    bool has_charged_a_step = statemachine_account(node->sm).charged >=
-                              space->measured_charged + space->sample.step_bytes;
-    if (is_tick || has_stall_changed || has_charged_a_step)
+    bool has_charged_a_granule = statemachine_account(node->sm).charged >=
+                                 space->measured_charged + space->sample.granule_bytes;
+    if (is_tick || has_stall_changed || has_charged_a_granule)
         space_sample_now(node);
 }
 

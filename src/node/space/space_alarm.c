@@ -49,7 +49,7 @@ void space_alarm_on_sample(struct space_alarm *alarm, const struct node *node,
                            const struct space_sample *sample)
 {
     const struct space_report *report = &sample->report;
-    if (min_u64(report->free_bytes, report->entry_bytes) < sample->step_bytes)
+    if (min_u64(report->free_bytes, report->entry_bytes) < sample->granule_bytes)
         alarm->until_ms = node_now(node) + CLEAR_DELAY_MS;
     bool is_raised = node_now(node) < alarm->until_ms;
     long pid = is_raised ? pinning_process(sample) : 0;

@@ -13,7 +13,7 @@
 /* ---- what both stores have in common */
 
 enum {
-    STEP_PAGES = 64,
+    GRANULE_PAGES = 64,
     /* Disk space for a file is allocated at least this many pages beyond what the file needs now,
      * so that a write after a quiet period does not have to wait for an allocation. */
     AHEAD_PAGES_MIN = 512,
@@ -31,9 +31,9 @@ static uint64_t pages(const struct store_space *file, uint64_t count)
     return count * file->page_bytes;
 }
 
-uint64_t space_budget_step(const struct store_space *file)
+uint64_t space_budget_granule(const struct store_space *file)
 {
-    return pages(file, STEP_PAGES);
+    return pages(file, GRANULE_PAGES);
 }
 
 /* Returns how many bytes the file can still grow by, without exceeding LMDB's map size and while
@@ -88,7 +88,7 @@ static uint64_t unreclaimable_bytes(const struct log_facts *facts)
     if (facts->file.pinned_bytes > 0)
         return facts->file.pinned_bytes + facts->used_bytes;
     /* Even an empty log needs a little space, for the term, the vote and LMDB's own pages. */
-    return space_budget_step(&facts->file);
+    return space_budget_granule(&facts->file);
 }
 
 struct log_budget space_budget_log(const struct log_facts *facts)
@@ -106,7 +106,7 @@ struct log_budget space_budget_log(const struct log_facts *facts)
         .entry_bytes = entry_bytes,
         .free_bytes = saturating_sub(preferred_max_bytes, facts->used_bytes),
         .is_short = needed + preferred_max_bytes / LOG_SPARE_DIVISOR > preferred_max_bytes,
-        .is_full = entry_bytes < space_budget_step(file),
+        .is_full = entry_bytes < space_budget_granule(file),
         .allocate_bytes = allocation(file, needed + file->pinned_bytes, facts->demand.recent_bytes,
                                      LOG_LEAVES_DISK_BYTES),
     };

@@ -32,9 +32,9 @@ enum {
 };
 
 /* Returns the smallest amount of disk space that matters for the node's decisions: 64 pages,
- * usually 256 KiB.  This amount is called a *step*.  A node with less than one step of free space
- * counts as full. */
-uint64_t space_budget_step(const struct store_space *file);
+ * usually 256 KiB.  This amount is called a *granule*.  A node with less than one granule of free
+ * space counts as full. */
+uint64_t space_budget_granule(const struct store_space *file);
 
 struct log_budget {
     /* How many bytes of entries fit into the disk blocks already allocated to the log's file. */

@@ -12,17 +12,17 @@
 /* ---- writes */
 
 enum {
-    /* The free space that a write should leave, as a multiple of `step_bytes` (64 LMDB pages).  A
+    /* The free space that a write should leave, as a multiple of `granule_bytes` (64 LMDB pages). A
      * write that would leave less waits for a compaction, if one could help.  Without this margin,
      * a workload that only overwrites keys would fill the disk with old versions, and raise the
      * alarm `no_space`. */
-    HEADROOM_STEPS = 2,
+    HEADROOM_GRANULES = 2,
     /* A leader that lacks space for a write may hand the leadership to a member that has space for
-     * the write plus a margin of this many times `step_bytes`.
+     * the write plus a margin of this many times `granule_bytes`.
      *
      * Members with equally full disks report slightly different free space at any moment.  Without
      * the margin, they would keep passing the leadership back and forth. */
-    SUCCESSOR_EXTRA_STEPS = 8,
+    SUCCESSOR_EXTRA_GRANULES = 8,
     /* A write that lacks disk space waits at most this long for a compaction to free some.  The
      * limit ensures that the client of a full cluster gets a refusal instead of a timeout. */
     COMPACTION_WAIT_US = 1000 * 1000,
@@ -30,12 +30,12 @@ enum {
 
 static uint64_t headroom(const struct leader_facts *leader)
 {
-    return HEADROOM_STEPS * leader->step_bytes;
+    return HEADROOM_GRANULES * leader->granule_bytes;
 }
 
 static uint64_t successor_free_bytes(const struct leader_facts *leader, uint64_t needed_bytes)
 {
-    return needed_bytes + SUCCESSOR_EXTRA_STEPS * leader->step_bytes;
+    return needed_bytes + SUCCESSOR_EXTRA_GRANULES * leader->granule_bytes;
 }
 
 /* Returns true if the write's entry fits into a log with `space->entry_bytes` of free space. */
@@ -43,7 +43,7 @@ static bool fits_log(const struct leader_facts *leader, const struct write_facts
                      const struct space_report *space)
 {
     /* A write that adds data must not fill the log, so that a delete still fits afterwards. */
-    uint64_t left_for_deletes = write->charge > 0 ? leader->step_bytes : 0;
+    uint64_t left_for_deletes = write->charge > 0 ? leader->granule_bytes : 0;
     return write->command_bytes + left_for_deletes < space->entry_bytes;
 }
 
@@ -162,13 +162,13 @@ bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter)
     /* The limit follows the free disk space, which changes all the time.  To save log entries,
      * ignore a small fall. */
     if (new_limit <= logged->charge_limit)
-        return logged->charge_limit - new_limit > leader->step_bytes;
+        return logged->charge_limit - new_limit > leader->granule_bytes;
     if (has_waiter)
         return true;
     /* No write is waiting for the higher limit, so only a large rise is worth a log entry. */
     uint64_t rise = new_limit - logged->charge_limit;
     uint64_t space_left = saturating_sub(logged->charge_limit, logged->charged);
-    return rise > leader->step_bytes && rise > space_left;
+    return rise > leader->granule_bytes && rise > space_left;
 }
 
 /* ---- the history */

@@ -5,7 +5,7 @@
  *   charge         the most bytes that one write can add to the state's file
  *   charge limit   how far the running total of all charges may grow.  The leader adjusts the
  *                  limit to the voters' free disk space, so that writes within the limit fit.
- *   step           64 pages, the unit in which safety margins and thresholds are given */
+ *   granule        64 pages, the unit in which safety margins and thresholds are given */
 #ifndef NODE_SPACE_SPACE_DECIDE_H
 #define NODE_SPACE_SPACE_DECIDE_H
 
@@ -26,7 +26,7 @@ struct leader_facts {
     /* The leader's --quota option.  The quota that the log has recorded (logged.quota) may still
      * differ from it. */
     uint64_t configured_quota;
-    uint64_t step_bytes;
+    uint64_t granule_bytes;
     uint64_t history_bytes; /* The size of the changes since the last compaction. */
     /* The most that compacting the history could free: all stored bytes that are not live data. */
     uint64_t old_bytes;

@@ -26,9 +26,9 @@ struct space_sample {
     uint64_t reserve_bytes;
     /* How many more bytes the log may use to keep old entries for followers. */
     uint64_t log_free_bytes;
-    /* The size of 64 LMDB pages, in bytes.  This *step* is the unit for thresholds of disk space.
-     * For example, a node with less than one step of free space counts as full. */
-    uint64_t step_bytes;
+    /* The size of 64 LMDB pages, in bytes.  This *granule* is the unit for thresholds of disk
+     * space. For example, a node with less than one granule of free space counts as full. */
+    uint64_t granule_bytes;
     /* True if disk space for the log is running out.  The log should then drop every entry whose
      * changes are already flushed to the state's file. */
     bool is_log_short;

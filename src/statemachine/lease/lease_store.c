@@ -944,7 +944,7 @@ static void start_inherited_countdowns(struct statemachine *sm, uint64_t *work)
 static void remove_empty_placeholders(struct statemachine *sm, uint64_t *work)
 {
     /* Limit the removals, so that this log entry is quick to apply.  Later entries do the rest. */
-    uint32_t removals_max = version_rules(statemachine_version(sm))->steps_max - 1;
+    uint32_t removals_max = version_rules(statemachine_version(sm))->operations_max - 1;
     for (uint32_t i = 0; i < removals_max && !RB_EMPTY(&sm->leases->unused); i++) {
         leases_drop(sm, RB_MIN(unused_leases, &sm->leases->unused)->lease.info.id);
         work_spend(work, WORK_RECORD);
@@ -998,14 +998,14 @@ enum err leases_find_next_key_expiry(struct statemachine *sm, uint64_t *work)
 enum err leases_list_due_keys(struct statemachine *sm, uint64_t clock_ms, struct due_cursor *cursor,
                               struct encoded_items *keys, uint64_t *work)
 {
-    enum { LEASES_PER_STEP = 32 };
+    enum { LEASES_PER_BATCH = 32 };
     unsigned char buf[KEY_SIZE_MAX + 1];
     enum err err;
     do {
-        uint64_t ids[LEASES_PER_STEP];
+        uint64_t ids[LEASES_PER_BATCH];
         uint32_t n;
-        err =
-            own_leases_list_due(&sm->leases->own, clock_ms, cursor, ids, LEASES_PER_STEP, &n, work);
+        err = own_leases_list_due(&sm->leases->own, clock_ms, cursor, ids, LEASES_PER_BATCH, &n,
+                                  work);
         for (uint32_t i = 0; err == OK && i < n; i++) {
             struct kv_item item = { .key = slice_of(buf, 0) };
             err = seek_key(sm, ids[i], &item.key, buf, work);

@@ -76,16 +76,16 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         if (row.at.revision != revision)
             examined = 0;
         revision = row.at.revision;
-        uint64_t match_steps = 0;
+        uint64_t match_words = 0;
         bool is_wanted = kv_range_contains(query->lower, query->upper, row.key) &&
-                         (pattern == NULL || pattern_matches(pattern, row.key, &match_steps));
+                         (pattern == NULL || pattern_matches(pattern, row.key, &match_words));
         examined += change_row_weight(&row);
         /* Within one revision, the only limit on this loop is that `examined`, a number of bytes,
          * reaches query->revision_bytes_max.  Matching a complex pattern can be slow even on a few
-         * bytes, so count each step of the match as one more byte. */
-        examined += match_steps;
+         * bytes, so count each word of the match as one more byte. */
+        examined += match_words;
         mvcc_spend(mvcc, work,
-                   WORK_CHANGE + walk->row.size / WORK_READ_BYTES + match_steps / WORK_MATCH_STEPS);
+                   WORK_CHANGE + walk->row.size / WORK_READ_BYTES + match_words / WORK_MATCH_WORDS);
         if (is_wanted)
             err = add_change(mvcc, query, &row, out, &examined, work);
         if (err == OK)

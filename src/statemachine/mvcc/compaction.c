@@ -337,7 +337,7 @@ static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_
     return OK;
 }
 
-static enum err step(struct mvcc *mvcc, struct walk *walk, uint64_t *work)
+static enum err sweep_row(struct mvcc *mvcc, struct walk *walk, uint64_t *work)
 {
     mvcc_spend(mvcc, work, 1);
     enum err err = walk->is_tombstone ? OK : sweep_change(mvcc, walk, work);
@@ -361,7 +361,7 @@ enum err mvcc_sweep(struct mvcc *mvcc, uint64_t *work)
     while (err == OK && *work > 0 && (!walk.ended || mvcc->obsolete.n > 0)) {
         bool has_capacity = mvcc->obsolete.n + QUEUED_PER_CHANGE_MAX <= SWEEP_QUEUE_MAX;
         if (!walk.ended && has_capacity)
-            err = step(mvcc, &walk, work);
+            err = sweep_row(mvcc, &walk, work);
         else
             err = delete_oldest(mvcc, work);
     }

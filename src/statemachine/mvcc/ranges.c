@@ -405,7 +405,7 @@ static enum err merge(struct listing *listing)
         err = walk == deleted ? try_live_key_first(listing) : OK;
         if (err == OK && !result->complete && !listing->must_seek)
             err = visit(listing, walk);
-        mvcc_spend_step(listing->mvcc, walk, listing->work);
+        mvcc_spend_move(listing->mvcc, walk, listing->work);
         if (err != OK || result->complete || listing->must_seek)
             return err;
         if (order <= 0)

@@ -31,7 +31,7 @@ enum {
        later writes them to disk. */
     WORK_COPY_BYTES = 16,
     WORK_SEARCH_BYTES = 4, /* It searches this many bytes of a key for a long delimiter. */
-    WORK_MATCH_STEPS = 16, /* It does this many steps of pattern_matches. */
+    WORK_MATCH_WORDS = 16, /* It processes this many words in pattern_matches. */
     WORK_SEARCH_OPS = 2,   /* It examines this many operations in delete_simulate_range. */
 };
 
@@ -60,9 +60,9 @@ static inline uint64_t pattern_compile_work(const struct pattern *pattern)
  * which are the same on every node. */
 static inline bool mvcc_matches(const struct pattern *pattern, struct slice key, uint64_t *cost)
 {
-    uint64_t steps = 0;
-    bool is_match = pattern_matches(pattern, key, &steps);
-    *cost = WORK_ITEM + steps / WORK_MATCH_STEPS;
+    uint64_t word_count = 0;
+    bool is_match = pattern_matches(pattern, key, &word_count);
+    *cost = WORK_ITEM + word_count / WORK_MATCH_WORDS;
     return is_match;
 }
 

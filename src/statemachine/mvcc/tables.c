@@ -167,10 +167,10 @@ enum err walk_next(struct walk *walk)
     enum err err = OK;
     for (int i = 0; i < BUFFERS; i++)
         if (walk->sources & 1u << i)
-            set_buffer_position(walk, i, buffer_step(walk->nodes[i], walk->range.backward));
+            set_buffer_position(walk, i, buffer_neighbor(walk->nodes[i], walk->range.backward));
     if (walk->sources & IN_STORE)
         err = note_store_position(
-            walk, walk->ops->step(walk->cursor, walk->range.backward, &walk->store_key,
+            walk, walk->ops->move(walk->cursor, walk->range.backward, &walk->store_key,
                                   walk->range.keys_only ? NULL : &walk->store_row));
     choose_current(walk);
     return err;

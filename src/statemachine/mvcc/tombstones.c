@@ -26,7 +26,7 @@ static enum err skip_tombstone(struct mvcc *mvcc, struct walk *walk, struct key_
 {
     const struct blob *end =
         walk->range.backward ? key_gaps_start(gaps, walk->key) : key_gaps_end(gaps, walk->key);
-    mvcc_spend_step(mvcc, walk, work);
+    mvcc_spend_move(mvcc, walk, work);
     if (end == NULL)
         return walk_next(walk);
     work_spend(work, WORK_LOOKUP + key_extra_work(blob_slice(end)));

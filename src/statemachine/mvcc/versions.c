@@ -16,10 +16,10 @@
 
 #include <sys/param.h>
 
-/* Most reads of an old revision need no more than this many steps backward through the key's
+/* Most reads of an old revision need no more than this many links backward through the key's
  * changes.  A read that needs more uses TABLE_VERSIONS, a sparse index of the changes, to jump
  * further back. */
-enum { STEPS_BEFORE_SHORTCUT = 2 };
+enum { LINKS_BEFORE_SHORTCUT = 2 };
 
 struct version version_of(const struct change_row *change)
 {
@@ -149,10 +149,10 @@ static enum err rewind_link(struct mvcc *mvcc, struct kv_position view, struct s
                             struct change_link *link, uint64_t *work)
 {
     size_t n_copies = tables_copy_count(&mvcc->tables);
-    for (int steps = 0; !kv_position_before(link->at, view); steps++) {
+    for (int links = 0; !kv_position_before(link->at, view); links++) {
         struct change_row change;
         enum err err = OK;
-        if (steps == STEPS_BEFORE_SHORTCUT)
+        if (links == LINKS_BEFORE_SHORTCUT)
             err = take_shortcut(mvcc, view, key, &link->at, work);
         if (err == OK)
             err = mvcc_read_change(mvcc, link->at, key, &change, work);

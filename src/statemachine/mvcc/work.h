@@ -61,7 +61,7 @@ static inline const struct pattern *mvcc_compile(struct slice match, struct patt
 }
 
 /* Subtracts from the time budget `*work` the cost of moving `walk` past its current key. */
-static inline void mvcc_spend_step(struct mvcc *mvcc, const struct walk *walk, uint64_t *work)
+static inline void mvcc_spend_move(struct mvcc *mvcc, const struct walk *walk, uint64_t *work)
 {
     uint64_t amount = 1 + key_extra_work(walk->key);
     if (walk->is_tombstone)

@@ -89,7 +89,7 @@ static bool locate_nearby(struct buffer_entry *finger, const struct buffer_entry
     if (out->order == 0)
         return true;
     bool backward = out->order < 0;
-    struct buffer_entry *next = buffer_step(finger, backward);
+    struct buffer_entry *next = buffer_neighbor(finger, backward);
     int next_order = next != NULL ? node_compare(probe, next) : -out->order;
     bool is_beyond_next = backward ? next_order < 0 : next_order > 0;
     if (is_beyond_next)
@@ -135,7 +135,7 @@ struct buffer_entry *buffer_find(struct write_buffer *buffer, enum state_table t
     return node_at(locate(&buffer->tables[table], &probe));
 }
 
-struct buffer_entry *buffer_step(struct buffer_entry *node, bool backward)
+struct buffer_entry *buffer_neighbor(struct buffer_entry *node, bool backward)
 {
     return backward ? RB_PREV(buffer_tree, NULL, node) : RB_NEXT(buffer_tree, NULL, node);
 }
@@ -148,7 +148,7 @@ struct buffer_entry *buffer_seek(struct write_buffer *buffer, enum state_table t
     if (is_after_last(rows, &probe) || (backward && key.size == 0))
         return backward ? rows->last : NULL;
     struct buffer_entry *node = RB_NFIND(buffer_tree, &rows->tree, &probe);
-    return backward && node_compare(node, &probe) != 0 ? buffer_step(node, true) : node;
+    return backward && node_compare(node, &probe) != 0 ? buffer_neighbor(node, true) : node;
 }
 
 /* ---- estimating the buffer's memory and the cost of its flush */
@@ -185,7 +185,8 @@ static void account(struct write_buffer *buffer, enum state_table table,
  * bytes, is the revision. */
 static bool has_neighbour(struct buffer_entry *node)
 {
-    const struct buffer_entry *before = buffer_step(node, true), *after = buffer_step(node, false);
+    const struct buffer_entry *before = buffer_neighbor(node, true),
+                              *after = buffer_neighbor(node, false);
     return (before != NULL && node->head[0] - before->head[0] <= NEIGHBOUR_REVISIONS) ||
            (after != NULL && after->head[0] - node->head[0] <= NEIGHBOUR_REVISIONS);
 }
@@ -257,7 +258,7 @@ static void remove_node(struct write_buffer *buffer, enum state_table table,
                         struct buffer_entry *node)
 {
     struct buffer_table *rows = &buffer->tables[table];
-    rows->finger = buffer_step(node, true);
+    rows->finger = buffer_neighbor(node, true);
     if (node == rows->last)
         rows->last = rows->finger;
     RB_REMOVE(buffer_tree, &rows->tree, node);

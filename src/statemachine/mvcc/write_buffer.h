@@ -105,7 +105,7 @@ struct buffer_entry *buffer_seek(struct write_buffer *buffer, enum state_table t
                                  struct slice key, bool backward);
 /* Returns the next node in the order of keys, or the previous one if `backward` is set.  Returns
  * NULL at the end of the table. */
-struct buffer_entry *buffer_step(struct buffer_entry *node, bool backward);
+struct buffer_entry *buffer_neighbor(struct buffer_entry *node, bool backward);
 
 /* Fills `out` with one change for each row and tombstone in the buffer, sorted by table and key,
  * for writing to the state store.  `out` must have space for `buffer->n` elements.  The changes

@@ -19,10 +19,10 @@ enum { PADDING_CHARACTER_MAX = 4 }; /* The most bytes that padding_character ret
 static enum err on_first_key(const void *arg, struct slice key, struct version *version,
                              enum list_choice *choice)
 {
-    const struct step *step = arg;
-    enum err err = operation_on_listed_key(step, key, version, choice);
+    const struct operation_context *ctx = arg;
+    enum err err = operation_on_listed_key(ctx, key, version, choice);
     if (*choice == LIST_ADD) {
-        encoded_items_add(&step->program->page.items, &(struct kv_item){ .key = key });
+        encoded_items_add(&ctx->program->page.items, &(struct kv_item){ .key = key });
         *choice = LIST_STOP;
     }
     return err;
@@ -35,11 +35,12 @@ static enum err on_first_key(const void *arg, struct slice key, struct version *
  * The two numbers make the key unique.  `padding` is usually empty.  It serves to make the new item
  * sort last in its queue: "q/0042" would sort before a client's key "q/zebra", but with the padding
  * "~", "q/~0042" sorts after it. */
-static struct slice appended_key(const struct step *step, struct slice padding, char *buf)
+static struct slice appended_key(const struct operation_context *ctx, struct slice padding,
+                                 char *buf)
 {
-    char *suffix = slice_copy(slice_copy(buf, step->op->key), padding);
-    snprintf(suffix, APPEND_SUFFIX_SIZE + 1, "%020" PRIu64 "-%05u", step->program->revision + 1,
-             (uint16_t)step->program->next);
+    char *suffix = slice_copy(slice_copy(buf, ctx->op->key), padding);
+    snprintf(suffix, APPEND_SUFFIX_SIZE + 1, "%020" PRIu64 "-%05u", ctx->program->revision + 1,
+             (uint16_t)ctx->program->next);
     return slice_of(buf, (size_t)(suffix - buf) + APPEND_SUFFIX_SIZE);
 }
 
@@ -76,15 +77,16 @@ static struct slice leading_padding(struct slice text)
 
 /* Returns a key for a new queue item that sorts after `last`, the queue's highest key.  The key is
  * stored in `buf`. */
-static struct slice appended_key_after(const struct step *step, struct slice last, char *buf)
+static struct slice appended_key_after(const struct operation_context *ctx, struct slice last,
+                                       char *buf)
 {
-    const char *name = (const char *)last.data + step->op->key.size;
-    size_t name_size = last.size - step->op->key.size;
+    const char *name = (const char *)last.data + ctx->op->key.size;
+    size_t name_size = last.size - ctx->op->key.size;
     /* If `last` is itself padded, like "q/~~zebra", the new key needs at least the same padding
      * "~~" to sort after it.  Copy only that padding.  Copying "zebra" too would leak the name to
      * the client, which gets the new key but may lack permission to see `last`. */
     const struct slice old_padding = leading_padding(slice_of(name, name_size));
-    struct slice key = appended_key(step, old_padding, buf);
+    struct slice key = appended_key(ctx, old_padding, buf);
     if (slice_compare(key, last) > 0)
         return key;
 
@@ -92,23 +94,23 @@ static struct slice appended_key_after(const struct step *step, struct slice las
     const struct slice unpadded = slice_of(name + old_padding.size, name_size - old_padding.size);
     const struct slice extra = padding_character(unpadded);
     slice_copy(slice_copy(longer_padding, old_padding), extra);
-    return appended_key(step, slice_of(longer_padding, old_padding.size + extra.size), buf);
+    return appended_key(ctx, slice_of(longer_padding, old_padding.size + extra.size), buf);
 }
 
-enum err append_run(const struct step *step)
+enum err append_run(const struct operation_context *ctx)
 {
     char buf[KEY_SIZE_MAX + PADDING_CHARACTER_MAX + APPEND_SUFFIX_SIZE + 1];
-    struct slice key = appended_key(step, slice_of(NULL, 0), buf);
-    const struct list_query later = { .prefix = step->op->key, .start = key, .descending = true };
-    enum err err = step->program->is_range_unfinished
+    struct slice key = appended_key(ctx, slice_of(NULL, 0), buf);
+    const struct list_query later = { .prefix = ctx->op->key, .start = key, .descending = true };
+    enum err err = ctx->program->is_range_unfinished
                        ? OK
-                       : operation_count_read(step, WORK_LOOKUP + key_extra_work(key));
+                       : operation_count_read(ctx, WORK_LOOKUP + key_extra_work(key));
     if (err == OK)
-        err = operation_list(step, later, on_first_key);
-    if (err != OK || step->program->is_range_unfinished)
+        err = operation_list(ctx, later, on_first_key);
+    if (err != OK || ctx->program->is_range_unfinished)
         return err;
-    struct slice last = operation_first_key(step->program);
+    struct slice last = operation_first_key(ctx->program);
     if (last.size > 0)
-        key = appended_key_after(step, last, buf);
-    return key.size <= KEY_SIZE_MAX ? put_create(step, key) : ERR_TOO_LARGE;
+        key = appended_key_after(ctx, last, buf);
+    return key.size <= KEY_SIZE_MAX ? put_create(ctx, key) : ERR_TOO_LARGE;
 }

@@ -11,6 +11,6 @@
  * so that key normally sorts last.  But a key that was named by hand, or imported from a cluster
  * with higher revisions, may sort later still.  If the queue has such a key, the new key gets
  * padding such as "~" after the prefix, so that it sorts last anyway. */
-MUST_CHECK enum err append_run(const struct step *step);
+MUST_CHECK enum err append_run(const struct operation_context *ctx);
 
 #endif

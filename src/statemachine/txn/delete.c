@@ -24,74 +24,74 @@ static bool is_lease_expiry(const struct command *command)
     return command->type == COMMAND_END_LEASE && command->lease.granted != 0;
 }
 
-void delete_key(const struct step *step, struct slice key, const struct version *before)
+void delete_key(const struct operation_context *ctx, struct slice key, const struct version *before)
 {
-    if (is_lease_expiry(step->command))
-        mvcc_expire(&step->sm->mvcc, key, &before->row, step->work);
+    if (is_lease_expiry(ctx->command))
+        mvcc_expire(&ctx->sm->mvcc, key, &before->row, ctx->work);
     else
-        mvcc_delete(&step->sm->mvcc, key, &before->row, step->work);
-    leases_move(step->sm, key, before->row.lease, 0);
-    step->program->changes++;
-    step->result->deleted++;
+        mvcc_delete(&ctx->sm->mvcc, key, &before->row, ctx->work);
+    leases_move(ctx->sm, key, before->row.lease, 0);
+    ctx->program->changes++;
+    ctx->result->deleted++;
 }
 
 /* Deletes the keys in `program->page`.  `of_lease` is true if they are the keys of a lease, which
  * may lie far apart, and false if they are consecutive keys of a range. */
-static enum err delete_page(const struct step *step, bool of_lease)
+static enum err delete_page(const struct operation_context *ctx, bool of_lease)
 {
-    struct mvcc *mvcc = &step->sm->mvcc;
+    struct mvcc *mvcc = &ctx->sm->mvcc;
     struct kv_item item;
     struct version before;
     enum err err = OK;
     mvcc->tables.open.writes_adjacent_keys = !of_lease;
-    for (size_t at = 0; err == OK && encoded_items_next(&step->program->page.items, &at, &item);) {
-        err = mvcc_find(mvcc, mvcc_end(mvcc), item.key, &before, step->work);
+    for (size_t at = 0; err == OK && encoded_items_next(&ctx->program->page.items, &at, &item);) {
+        err = mvcc_find(mvcc, mvcc_end(mvcc), item.key, &before, ctx->work);
         if (err == OK)
-            delete_key(step, item.key, &before);
+            delete_key(ctx, item.key, &before);
     }
     mvcc->tables.open.writes_adjacent_keys = false;
     return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
-enum err delete_range(const struct step *step)
+enum err delete_range(const struct operation_context *ctx)
 {
-    struct program_state *program = step->program;
-    struct list_query query = list_query_of(step->op);
+    struct program_state *program = ctx->program;
+    struct list_query query = list_query_of(ctx->op);
     query.keys_only = true;
-    query.bytes_max = STEP_LIST_BYTES;
+    query.bytes_max = RANGE_PAGE_BYTES;
     list_result_continue(&program->page);
-    enum err err = operation_list(step, query, NULL);
+    enum err err = operation_list(ctx, query, NULL);
     if (program->page.more)
         program->is_range_unfinished = true;
-    return err == OK ? delete_page(step, false) : err;
+    return err == OK ? delete_page(ctx, false) : err;
 }
 
-static enum err delete_if_in_range(const struct step *step, struct slice key)
+static enum err delete_if_in_range(const struct operation_context *ctx, struct slice key)
 {
-    struct mvcc *mvcc = &step->sm->mvcc;
+    struct mvcc *mvcc = &ctx->sm->mvcc;
     struct version before;
-    if (!operation_covers(step->op, key))
+    if (!operation_covers(ctx->op, key))
         return OK;
-    if (operation_count_read(step, WORK_LOOKUP + key_extra_work(key)) != OK)
+    if (operation_count_read(ctx, WORK_LOOKUP + key_extra_work(key)) != OK)
         return ERR_TOO_LARGE;
-    enum err err = mvcc_find(mvcc, mvcc_end(mvcc), key, &before, step->work);
+    enum err err = mvcc_find(mvcc, mvcc_end(mvcc), key, &before, ctx->work);
     if (err == OK)
-        delete_key(step, key, &before);
+        delete_key(ctx, key, &before);
     return err == ERR_KEY_NOT_FOUND ? OK : err;
 }
 
-enum err delete_simulate_range(const struct step *step)
+enum err delete_simulate_range(const struct operation_context *ctx)
 {
-    struct program_state *program = step->program;
+    struct program_state *program = ctx->program;
     size_t at = 0;
-    uint64_t search_work = step->command->n / WORK_SEARCH_OPS;
-    enum err err = operation_count_read(step, search_work);
-    work_spend(step->work, search_work);
+    uint64_t search_work = ctx->command->n / WORK_SEARCH_OPS;
+    enum err err = operation_count_read(ctx, search_work);
+    work_spend(ctx->work, search_work);
     uint32_t this_op_index = program->next;
     program->hidden[program->n_hidden] = this_op_index;
     program->n_hidden++;
-    for (uint32_t i = 0; err == OK && i < step->command->n; i++) {
-        const struct kv_op *op = &step->command->ops[i];
+    for (uint32_t i = 0; err == OK && i < ctx->command->n; i++) {
+        const struct kv_op *op = &ctx->command->ops[i];
         size_t size = i < this_op_index ? program->outcome.results[i].value.size : 0;
         struct kv_item item;
         /* `op` is any operation of the transaction, earlier or later than the range delete.  If
@@ -99,7 +99,7 @@ enum err delete_simulate_range(const struct step *step)
          * not hide it from a direct lookup, nor from a scan if `op` has written it. */
         bool names_a_key = op->type != KV_SKIP && op->scope == SCOPE_KEY;
         if (names_a_key)
-            err = delete_if_in_range(step, op->key);
+            err = delete_if_in_range(ctx, op->key);
         /* An earlier append may have created a queue item, and an earlier pop a claim.  Their
          * results list those keys.  `program->hidden` hides only keys that predate the transaction,
          * so really delete the new keys that are in the range. */
@@ -107,34 +107,34 @@ enum err delete_simulate_range(const struct step *step)
         if (may_have_created_key)
             for (struct slice items = slice_of(program->values.bytes + at, size);
                  err == OK && kv_items_next(&items, &item);)
-                err = delete_if_in_range(step, item.key);
+                err = delete_if_in_range(ctx, item.key);
         at += size;
     }
     return err;
 }
 
-enum err delete_lease_keys(const struct step *step, uint64_t lease)
+enum err delete_lease_keys(const struct operation_context *ctx, uint64_t lease)
 {
-    struct list_result *page = &step->program->page;
-    enum err err = step->program->is_range_unfinished
+    struct list_result *page = &ctx->program->page;
+    enum err err = ctx->program->is_range_unfinished
                        ? OK
-                       : leases_authorize(step->sm, lease, step->command->as, ACCESS_WRITE,
-                                          step->work, &step->program->read_left);
+                       : leases_authorize(ctx->sm, lease, ctx->command->as, ACCESS_WRITE, ctx->work,
+                                          &ctx->program->read_left);
     if (err != OK)
         return err;
     list_result_continue(page);
-    err = leases_list_keys(step->sm, lease, NO_ROW, STEP_LIST_BYTES, page, step->work);
-    step->program->is_range_unfinished = !page->complete || page->more;
-    return err == OK ? delete_page(step, true) : err;
+    err = leases_list_keys(ctx->sm, lease, NO_ROW, RANGE_PAGE_BYTES, page, ctx->work);
+    ctx->program->is_range_unfinished = !page->complete || page->more;
+    return err == OK ? delete_page(ctx, true) : err;
 }
 
 /* Counts the time for deleting `n` keys toward the transaction's read limit, `program->read_left`.
  * Despite its name, that limit bounds the processor time of large deletes as well as of reads. */
-static enum err count_deletes(const struct step *step, uint64_t n)
+static enum err count_deletes(const struct operation_context *ctx, uint64_t n)
 {
     /* The lowest cost class, NOT_EXPENSIVE, has a read limit so small that merely finding about
      * 1,000 keys uses it up.  Deleting so few keys is fast, so count nothing extra. */
-    return step->program->cost == NOT_EXPENSIVE ? OK : operation_count_read(step, WORK_DELETE * n);
+    return ctx->program->cost == NOT_EXPENSIVE ? OK : operation_count_read(ctx, WORK_DELETE * n);
 }
 
 static enum err on_key_to_delete(const void *arg, struct slice key, struct version *version,
@@ -144,17 +144,17 @@ static enum err on_key_to_delete(const void *arg, struct slice key, struct versi
     return err == OK ? count_deletes(arg, 1) : err;
 }
 
-enum err delete_plan(const struct step *step)
+enum err delete_plan(const struct operation_context *ctx)
 {
-    const struct kv_op *op = step->op;
-    if (op->scope == SCOPE_KEY || step->program->cost == EXPENSIVE_READS)
+    const struct kv_op *op = ctx->op;
+    if (op->scope == SCOPE_KEY || ctx->program->cost == EXPENSIVE_READS)
         return OK;
-    if (step->command->type == COMMAND_PROGRAM)
-        return operation_list(step, list_query_of(op), on_key_to_delete);
+    if (ctx->command->type == COMMAND_PROGRAM)
+        return operation_list(ctx, list_query_of(op), on_key_to_delete);
     /* The command is a COMMAND_END_LEASE, which deletes all keys of the lease. */
-    const struct lease *lease = statemachine_lease(step->sm, step->command->lease.id);
+    const struct lease *lease = statemachine_lease(ctx->sm, ctx->command->lease.id);
     /* statemachine_lease does not find own leases (own_leases.h), so count 1 for NULL. */
     uint64_t n_keys = lease != NULL ? lease->n_keys : 1;
-    enum err err = operation_count_read(step, (1 + WORK_ITEM) * n_keys);
-    return err == OK ? count_deletes(step, n_keys) : err;
+    enum err err = operation_count_read(ctx, (1 + WORK_ITEM) * n_keys);
+    return err == OK ? count_deletes(ctx, n_keys) : err;
 }

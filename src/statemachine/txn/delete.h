@@ -9,13 +9,14 @@
 
 /* Counts the keys of a range delete toward the transaction's read limit, before the transaction
  * changes anything.  A delete that exceeds the limit thus fails before it has deleted any key. */
-MUST_CHECK enum err delete_plan(const struct step *step);
+MUST_CHECK enum err delete_plan(const struct operation_context *ctx);
 
 /* Deletes `key`, whose current version is `before`. */
-void delete_key(const struct step *step, struct slice key, const struct version *before);
+void delete_key(const struct operation_context *ctx, struct slice key,
+                const struct version *before);
 
 /* Deletes the next page of keys in the operation's range. */
-MUST_CHECK enum err delete_range(const struct step *step);
+MUST_CHECK enum err delete_range(const struct operation_context *ctx);
 
 /* Simulates a range delete in a trial.  The keys in the range are treated in two ways:
  *   - Keys that the transaction looks up directly, or has written, are really deleted.  The
@@ -26,10 +27,10 @@ MUST_CHECK enum err delete_range(const struct step *step);
  *
  * Hiding is not enough for the first group, because it affects only scans, and only keys that
  * predate the transaction. */
-MUST_CHECK enum err delete_simulate_range(const struct step *step);
+MUST_CHECK enum err delete_simulate_range(const struct operation_context *ctx);
 
 /* Deletes the next page of the keys that are attached to `lease`.  The first call checks that
  * the requester has write access to all of the lease's keys. */
-MUST_CHECK enum err delete_lease_keys(const struct step *step, uint64_t lease);
+MUST_CHECK enum err delete_lease_keys(const struct operation_context *ctx, uint64_t lease);
 
 #endif

@@ -48,16 +48,16 @@ static enum err guard_test(const struct kv_op *guard, const struct kv_item *item
     return OK;
 }
 
-enum err guard_key(const struct step *step, struct slice key, struct version *version)
+enum err guard_key(const struct operation_context *ctx, struct slice key, struct version *version)
 {
-    bool with_value = guard_reads_value(step->op);
-    enum err err = with_value ? operation_read_value(step, key, version) : OK;
+    bool with_value = guard_reads_value(ctx->op);
+    enum err err = with_value ? operation_read_value(ctx, key, version) : OK;
     if (err != OK)
         return err;
     if (version == NULL)
-        return guard_test(step->op, NULL, &step->result->holds);
+        return guard_test(ctx->op, NULL, &ctx->result->holds);
     const struct kv_item item = version_item(key, version, with_value);
-    return guard_test(step->op, &item, &step->result->holds);
+    return guard_test(ctx->op, &item, &ctx->result->holds);
 }
 
 /* The filter that mvcc_list calls for each key when a condition must hold for a whole range.  Ends
@@ -65,30 +65,30 @@ enum err guard_key(const struct step *step, struct slice key, struct version *ve
 static enum err on_compared_key(const void *arg, struct slice key, struct version *version,
                                 enum list_choice *choice)
 {
-    const struct step *step = arg;
-    enum err err = guard_reads_value(step->op) ? OK : operation_count_key(step, key);
+    const struct operation_context *ctx = arg;
+    enum err err = guard_reads_value(ctx->op) ? OK : operation_count_key(ctx, key);
     if (err == OK)
-        err = operation_refuse_overdue(step, version);
+        err = operation_refuse_overdue(ctx, version);
     if (err == OK)
-        err = guard_key(step, key, version);
-    step->program->range_keys++;
-    *choice = step->result->holds ? LIST_SKIP : LIST_STOP;
+        err = guard_key(ctx, key, version);
+    ctx->program->range_keys++;
+    *choice = ctx->result->holds ? LIST_SKIP : LIST_STOP;
     return err;
 }
 
-enum err guard_range(const struct step *step)
+enum err guard_range(const struct operation_context *ctx)
 {
-    const struct kv_op *op = step->op;
+    const struct kv_op *op = ctx->op;
     bool counts = op->aspect == ASPECT_COUNT;
-    enum err err = operation_list(step, list_query_of(op),
-                                  counts ? operation_on_counted_key : on_compared_key);
-    if (err != OK || step->program->is_range_unfinished)
+    enum err err =
+        operation_list(ctx, list_query_of(op), counts ? operation_on_counted_key : on_compared_key);
+    if (err != OK || ctx->program->is_range_unfinished)
         return err;
     if (counts)
-        step->result->holds = guard_holds_for_number(op, (int64_t)step->program->range_keys);
-    else if (step->program->range_keys == 0 && op->holds_if_empty)
-        step->result->holds = true;
-    else if (step->program->range_keys == 0)
-        return guard_test(op, NULL, &step->result->holds);
+        ctx->result->holds = guard_holds_for_number(op, (int64_t)ctx->program->range_keys);
+    else if (ctx->program->range_keys == 0 && op->holds_if_empty)
+        ctx->result->holds = true;
+    else if (ctx->program->range_keys == 0)
+        return guard_test(op, NULL, &ctx->result->holds);
     return OK;
 }

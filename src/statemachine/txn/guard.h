@@ -9,10 +9,11 @@
 
 /* Evaluates the operation's comparison for one key, and stores the outcome in result->holds.
  * `version` is NULL if the key does not exist. */
-MUST_CHECK enum err guard_key(const struct step *step, struct slice key, struct version *version);
+MUST_CHECK enum err guard_key(const struct operation_context *ctx, struct slice key,
+                              struct version *version);
 
 /* Evaluates the operation's comparison for every key of its range, or for their number, and
  * stores the outcome in result->holds. */
-MUST_CHECK enum err guard_range(const struct step *step);
+MUST_CHECK enum err guard_range(const struct operation_context *ctx);
 
 #endif

@@ -10,11 +10,11 @@
  *
  * Reading is charged to two separate budgets, both in work units (work.h):
  *
- *   step->work       Decides when to pause and return to the event loop.  The charges may differ
- *                    between nodes, depending on what each has flushed or compacted.
+ *   ctx->work            Decides when to pause and return to the event loop.  The charges may
+ *                        differ between nodes, depending on what each has flushed or compacted.
  *   program->read_left   Decides when the transaction fails for reading too much.  It must fail on
- * all nodes or on none, so only what is the same on all nodes is charged: existing keys and their
- * values, but not deleted keys. */
+ *                        all nodes or on none, so only what is the same on all nodes is charged
+ *                        (read_costs.h): existing keys and their values, but not deleted keys. */
 #ifndef STATEMACHINE_TXN_OPERATION_H
 #define STATEMACHINE_TXN_OPERATION_H
 
@@ -29,7 +29,7 @@
 #include <wire/kv.h>
 
 /* One operation, `op`, together with the transaction that it belongs to. */
-struct step {
+struct operation_context {
     struct statemachine *sm;
     struct program_state *program;
     const struct command *command;
@@ -51,41 +51,41 @@ static inline struct kv_position operation_view(const struct program_state *prog
 
 /* Subtracts `work` from the transaction's read limit.  Returns ERR_TOO_LARGE once that limit is
  * exceeded. */
-static inline enum err operation_count_read(const struct step *step, uint64_t work)
+static inline enum err operation_count_read(const struct operation_context *ctx, uint64_t work)
 {
-    step->program->read_left -= (int64_t)work;
-    return step->program->read_left < 0 ? ERR_TOO_LARGE : OK;
+    ctx->program->read_left -= (int64_t)work;
+    return ctx->program->read_left < 0 ? ERR_TOO_LARGE : OK;
 }
 
-static inline enum err operation_count_key(const struct step *step, struct slice key)
+static inline enum err operation_count_key(const struct operation_context *ctx, struct slice key)
 {
-    return operation_count_read(step, 1 + WORK_ITEM + key_extra_work(key));
+    return operation_count_read(ctx, 1 + WORK_ITEM + key_extra_work(key));
 }
 
 /* Reads the value of `version`, and counts it toward the transaction's read limit.  Does nothing if
  * `version` is NULL, which means that the key does not exist. */
-MUST_CHECK enum err operation_read_value(const struct step *step, struct slice key,
+MUST_CHECK enum err operation_read_value(const struct operation_context *ctx, struct slice key,
                                          struct version *version);
 
 /* Fails with ERR_OVERDUE if the key of `version` should have expired.  That does not count toward
  * the read limit, because a node skips the lookup while it knows that no key is overdue. */
-MUST_CHECK enum err operation_refuse_overdue(const struct step *step,
+MUST_CHECK enum err operation_refuse_overdue(const struct operation_context *ctx,
                                              const struct version *version);
 
 /* Lists the keys of `query` into program->page, passing each key through `filter`.  If the time
  * budget runs out before the page is complete, sets program->is_range_unfinished, which makes the
  * transaction continue this operation later. */
-MUST_CHECK enum err operation_list(const struct step *step, struct list_query query,
+MUST_CHECK enum err operation_list(const struct operation_context *ctx, struct list_query query,
                                    list_filter_fn *filter);
 
 /* Call after appending to `program->values`, whose size was `old_size` before.  Updates the size of
  * the operation's result.  Fails if the transaction's results have become too large to return, or
  * too large to store under the request's idempotency key. */
-MUST_CHECK enum err operation_count_result(const struct step *step, size_t old_size);
+MUST_CHECK enum err operation_count_result(const struct operation_context *ctx, size_t old_size);
 
 /* Stores the remaining time of `lease` in the operation's result, if `lease` is an own lease
  * (own_leases.h).  Does nothing for other leases. */
-MUST_CHECK enum err operation_report_time_left(const struct step *step, uint64_t lease);
+MUST_CHECK enum err operation_report_time_left(const struct operation_context *ctx, uint64_t lease);
 
 /* Returns true if `key` is in the range or has the prefix of the operation `range`. */
 bool operation_covers(const struct kv_op *range, struct slice key);
@@ -98,7 +98,7 @@ bool operation_covers(const struct kv_op *range, struct slice key);
  *
  * `program->revision` is the revision at which the transaction began.  A newer key is never hidden:
  * the transaction wrote it, and even a trial really deletes such keys. */
-bool operation_is_hidden(const struct step *step, struct slice key, uint64_t revision);
+bool operation_is_hidden(const struct operation_context *ctx, struct slice key, uint64_t revision);
 
 /* A filter for mvcc_list that counts each key toward the transaction's read limit. */
 MUST_CHECK enum err operation_on_listed_key(const void *arg, struct slice key,

@@ -13,6 +13,6 @@
  *
  * With `dry_run`, the pop takes nothing.  It sets program->available_jobs to the number of
  * available jobs, but stops counting at op->number. */
-MUST_CHECK enum err pop_run(const struct step *step);
+MUST_CHECK enum err pop_run(const struct operation_context *ctx);
 
 #endif

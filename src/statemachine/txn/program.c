@@ -1,4 +1,4 @@
-/* program.c - steps through the operations of a transaction (a *program*, see command_program.h),
+/* program.c - goes through the operations of a transaction (a *program*, see command_program.h),
  * pauses when the time budget is spent, and rolls back after a failure.
  *
  * A program is run in up to three passes:
@@ -182,20 +182,20 @@ static void advance(struct program_state *program, const struct kv_op *op)
 /* Returns true if the operation that has just finished shows that the transaction must wait: one of
  * its conditions (KV_GUARD) is false, or a queue has fewer jobs than a KV_POP asks for.  Only a
  * transaction with `must_be_ready` ever waits. */
-static bool shows_not_ready(const struct step *step)
+static bool shows_not_ready(const struct operation_context *ctx)
 {
-    const struct command *command = step->command;
-    const struct kv_op *op = step->op;
+    const struct command *command = ctx->command;
+    const struct kv_op *op = ctx->op;
     if (!command->must_be_ready || op->type != program_awaited_type(command->ops, command->n))
         return false;
     if (op->type == KV_GUARD)
-        return !step->result->holds;
+        return !ctx->result->holds;
     /* `op` is a pop from a queue.  It does not run until all guards have been evaluated. */
-    bool has_pop_result = step->program->has_run_guards;
+    bool has_pop_result = ctx->program->has_run_guards;
     if (!has_pop_result)
         return false;
     bool has_enough_jobs =
-        op->dry_run ? step->program->available_jobs >= op->number : step->result->value.size > 0;
+        op->dry_run ? ctx->program->available_jobs >= op->number : ctx->result->value.size > 0;
     return !has_enough_jobs;
 }
 
@@ -205,28 +205,29 @@ static enum err run_next(struct statemachine *sm, struct program_state *program,
     static const struct kv_op lease_keys = { .type = KV_DELETE, .scope = SCOPE_RANGE };
     bool is_program = command->type == COMMAND_PROGRAM;
     const struct kv_op *op = is_program ? &command->ops[program->next] : &lease_keys;
-    const struct step step = { sm,   program, command, op, &program->outcome.results[program->next],
-                               work, NULL };
+    const struct operation_context ctx = {
+        sm, program, command, op, &program->outcome.results[program->next], work, NULL
+    };
     /* The first pass evaluates the guards, and the second (`has_run_guards`) runs only the
      * operations that they have not marked as KV_SKIP. */
-    if (program->has_run_guards && is_guard_or_skip(step.result->type)) {
+    if (program->has_run_guards && is_guard_or_skip(ctx.result->type)) {
         program->next++;
         return OK;
     }
     if (!program->is_range_unfinished)
-        *step.result = (struct kv_result){ .type = op->type };
+        *ctx.result = (struct kv_result){ .type = op->type };
     enum err err;
     if (!program->has_run_guards)
-        err = dispatch_plan(&step);
+        err = dispatch_plan(&ctx);
     else if (!is_program)
-        err = delete_lease_keys(&step, command->lease.id);
+        err = delete_lease_keys(&ctx, command->lease.id);
     else if (op->type == KV_REVERT)
-        err = revert_run(&step);
+        err = revert_run(&ctx);
     else
-        err = dispatch_run(&step);
+        err = dispatch_run(&ctx);
     if (err != OK || program->is_range_unfinished)
         return err;
-    if (shows_not_ready(&step)) {
+    if (shows_not_ready(&ctx)) {
         program->outcome.has_failed_count =
             op->type == KV_GUARD && op->aspect == ASPECT_COUNT && op->scope != SCOPE_KEY;
         program->outcome.failed_count = program->range_keys;

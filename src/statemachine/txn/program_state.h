@@ -18,7 +18,7 @@
 #include <wire/log_record.h>
 
 /* An operation on a range fetches its keys in pages of at most this many bytes. */
-enum { STEP_LIST_BYTES = 16 * 1024 };
+enum { RANGE_PAGE_BYTES = 16 * 1024 };
 
 /* The progress of one transaction, which is kept between the calls of program_continue. */
 struct program_state {

@@ -17,8 +17,8 @@
 #include <wire/command/command_result.h>
 #include <wire/kv.h>
 
-static enum err put(const struct step *step, struct slice key, const struct version *before,
-                    struct slice value, uint64_t lease)
+static enum err put(const struct operation_context *ctx, struct slice key,
+                    const struct version *before, struct slice value, uint64_t lease)
 {
     struct index_row row;
     const struct index_row *old = before != NULL ? &before->row : NULL;
@@ -27,56 +27,55 @@ static enum err put(const struct step *step, struct slice key, const struct vers
     /* A trial leaves the keys of deleted ranges stored.  Those keys still count toward the
      * quota, which could refuse a put that fits in the real pass.  So in a trial, let the put use
      * no quota. */
-    if (step->program->is_trial)
+    if (ctx->program->is_trial)
         growth.data_bytes = 0;
-    bool is_claim = step->op->type == KV_POP;
-    enum err err =
-        is_claim ? charges_check_claim(step->sm, growth) : charges_check(step->sm, growth);
+    bool is_claim = ctx->op->type == KV_POP;
+    enum err err = is_claim ? charges_check_claim(ctx->sm, growth) : charges_check(ctx->sm, growth);
     if (err == OK)
-        err = mvcc_put(&step->sm->mvcc, key, old, value, lease, &row, step->work);
+        err = mvcc_put(&ctx->sm->mvcc, key, old, value, lease, &row, ctx->work);
     if (err != OK)
         return err;
-    leases_move(step->sm, key, before != NULL ? before->row.lease : 0, lease);
-    step->program->changes++;
-    step->result->created = before == NULL;
-    step->result->revision = row.at.revision;
-    step->result->create_revision = row.create_revision;
-    step->result->version = row.version;
-    return operation_report_time_left(step, lease);
+    leases_move(ctx->sm, key, before != NULL ? before->row.lease : 0, lease);
+    ctx->program->changes++;
+    ctx->result->created = before == NULL;
+    ctx->result->revision = row.at.revision;
+    ctx->result->create_revision = row.create_revision;
+    ctx->result->version = row.version;
+    return operation_report_time_left(ctx, lease);
 }
 
 /* To attach a key to a lease, the client needs write access to all keys of that lease.  Returns
  * true if an earlier put in this transaction has already passed that check for the same lease.  The
  * check need not be repeated then: any key that the lease has gained since was written by this same
  * client. */
-static bool lease_is_authorized(const struct step *step)
+static bool lease_is_authorized(const struct operation_context *ctx)
 {
     /* The search is limited, so that a long transaction does not take quadratic time. */
-    const struct program_state *program = step->program;
+    const struct program_state *program = ctx->program;
     uint32_t first = program->next > AUTHORIZED_LEASE_SEARCH_OPS
                          ? program->next - AUTHORIZED_LEASE_SEARCH_OPS
                          : 0;
     for (uint32_t i = program->next; i-- > first;) {
         const struct kv_result *result = &program->outcome.results[i];
-        if (step->command->ops[i].lease == step->op->lease &&
+        if (ctx->command->ops[i].lease == ctx->op->lease &&
             (result->type == KV_SET || result->type == KV_APPEND || result->created))
             return true;
     }
-    work_spend(step->work, first > 0 ? AUTHORIZED_LEASE_SEARCH_OPS / WORK_LOOKUP : 0);
+    work_spend(ctx->work, first > 0 ? AUTHORIZED_LEASE_SEARCH_OPS / WORK_LOOKUP : 0);
     return false;
 }
 
-enum err put_set(const struct step *step, struct slice key, struct version *before,
+enum err put_set(const struct operation_context *ctx, struct slice key, struct version *before,
                  struct slice value)
 {
-    const struct kv_op *op = step->op;
-    uint64_t as = step->command->as;
-    if (as != 0 && op->lease != 0 && op->ttl_ms == 0 && lease_is_authorized(step))
+    const struct kv_op *op = ctx->op;
+    uint64_t as = ctx->command->as;
+    if (as != 0 && op->lease != 0 && op->ttl_ms == 0 && lease_is_authorized(ctx))
         as = 0;
     uint64_t current = before != NULL ? before->row.lease : 0;
     bool keeps_value = op->keep_value || op->type == KV_TOUCH;
-    enum err err = op->lease != 0 ? leases_prepare(step->sm, op, current, as, step->work,
-                                                   &step->program->read_left)
+    enum err err = op->lease != 0 ? leases_prepare(ctx->sm, op, current, as, ctx->work,
+                                                   &ctx->program->read_left)
                                   : OK;
     if (err != OK)
         return err;
@@ -85,99 +84,99 @@ enum err put_set(const struct step *step, struct slice key, struct version *befo
      * transaction later fails.  To bound that time, count the copy toward the transaction's read
      * limit. */
     if (keeps_value)
-        err = operation_count_read(step, before->row.value_size / WORK_COPY_BYTES);
+        err = operation_count_read(ctx, before->row.value_size / WORK_COPY_BYTES);
     if (err == OK && keeps_value)
-        err = operation_read_value(step, key, before);
-    step->result->copied_bytes = keeps_value ? before->value.size : 0;
+        err = operation_read_value(ctx, key, before);
+    ctx->result->copied_bytes = keeps_value ? before->value.size : 0;
     if (keeps_value)
         value = before->value;
     uint64_t lease = op->keep_lease ? current : op->lease;
     if (err == OK)
-        err = put(step, key, before, value, lease);
+        err = put(ctx, key, before, value, lease);
     /* The put has failed, but leases_prepare has already created a lease for the key's time to
      * live.  A rollback would miss that lease, because it finds leases only through the keys that
      * were changed.  So drop the lease here. */
     if (err != OK && op->ttl_ms > 0)
-        leases_discard(step->sm, op->lease);
+        leases_discard(ctx->sm, op->lease);
     return err;
 }
 
 /* Fails a KV_ADD whose sum is out of range.  The error reports how long the key has left to live,
  * so that a client that uses the key as a rate limiter knows when to try again. */
-static enum err fail_out_of_range(const struct step *step, const struct version *version)
+static enum err fail_out_of_range(const struct operation_context *ctx,
+                                  const struct version *version)
 {
-    enum err err = operation_report_time_left(step, version->row.lease);
-    step->program->outcome.failed_left_ms = step->result->left_ms;
+    enum err err = operation_report_time_left(ctx, version->row.lease);
+    ctx->program->outcome.failed_left_ms = ctx->result->left_ms;
     return err == OK ? ERR_OUT_OF_RANGE : err;
 }
 
-enum err put_add(const struct step *step, struct version *before)
+enum err put_add(const struct operation_context *ctx, struct version *before)
 {
     char text[INTEGER_TEXT_MAX + 1];
-    size_t size = step->program->values.size;
-    enum err err = operation_read_value(step, step->op->key, before);
+    size_t size = ctx->program->values.size;
+    enum err err = operation_read_value(ctx, ctx->op->key, before);
     if (err == OK)
-        err = integer_add(before != NULL ? &before->value : NULL, step->op, text);
+        err = integer_add(before != NULL ? &before->value : NULL, ctx->op, text);
     if (err == ERR_OUT_OF_RANGE && before != NULL)
-        return fail_out_of_range(step, before);
+        return fail_out_of_range(ctx, before);
     if (err != OK)
         return err;
-    encoded_items_append(&step->program->values, slice_text(text));
-    err = operation_count_result(step, size);
+    encoded_items_append(&ctx->program->values, slice_text(text));
+    err = operation_count_result(ctx, size);
     if (err != OK)
         return err;
-    bool takes_lease = before == NULL || (before->row.lease == 0 && step->op->ttl_ms != 0);
-    return takes_lease ? put_set(step, step->op->key, before, slice_text(text))
-                       : put(step, step->op->key, before, slice_text(text), before->row.lease);
+    bool takes_lease = before == NULL || (before->row.lease == 0 && ctx->op->ttl_ms != 0);
+    return takes_lease ? put_set(ctx, ctx->op->key, before, slice_text(text))
+                       : put(ctx, ctx->op->key, before, slice_text(text), before->row.lease);
 }
 
-enum err put_touch(const struct step *step, struct version *version)
+enum err put_touch(const struct operation_context *ctx, struct version *version)
 {
     if (version == NULL)
         return ERR_KEY_NOT_FOUND;
-    if (version->row.lease == 0 && step->op->lease != 0)
-        return put_set(step, step->op->key, version, NO_ROW);
-    work_spend(step->work, 2 * WORK_LOOKUP + 3 * WORK_ROW_MIN);
-    step->result->revision = version->row.at.revision;
-    step->result->create_revision = version->row.create_revision;
-    step->result->version = version->row.version;
-    enum err err = operation_report_time_left(step, version->row.lease);
-    return err == OK && step->result->own_lease == 0 ? ERR_BAD_REQUEST : err;
+    if (version->row.lease == 0 && ctx->op->lease != 0)
+        return put_set(ctx, ctx->op->key, version, NO_ROW);
+    work_spend(ctx->work, 2 * WORK_LOOKUP + 3 * WORK_ROW_MIN);
+    ctx->result->revision = version->row.at.revision;
+    ctx->result->create_revision = version->row.create_revision;
+    ctx->result->version = version->row.version;
+    enum err err = operation_report_time_left(ctx, version->row.lease);
+    return err == OK && ctx->result->own_lease == 0 ? ERR_BAD_REQUEST : err;
 }
 
 /* Makes sure that no old row of `key` is stored.  Call this before creating `key`.
  *
  * An old row can exist in a trial, where a range delete only hides the keys from scans. */
-static enum err delete_if_hidden(const struct step *step, struct slice key)
+static enum err delete_if_hidden(const struct operation_context *ctx, struct slice key)
 {
     struct version hidden;
-    if (step->program->n_hidden == 0)
+    if (ctx->program->n_hidden == 0)
         return OK;
-    enum err err =
-        mvcc_find(&step->sm->mvcc, operation_view(step->program), key, &hidden, step->work);
+    enum err err = mvcc_find(&ctx->sm->mvcc, operation_view(ctx->program), key, &hidden, ctx->work);
     if (err == OK)
-        delete_key(step, key, &hidden);
+        delete_key(ctx, key, &hidden);
     return err == ERR_KEY_NOT_FOUND ? OK : err;
 }
 
 /* Replaces the operation's result with a list that holds only the newly created `key`. */
-static enum err report_created_key(const struct step *step, struct slice key)
+static enum err report_created_key(const struct operation_context *ctx, struct slice key)
 {
-    struct program_state *program = step->program;
-    *step->result = (struct kv_result){ .type = step->op->type };
+    struct program_state *program = ctx->program;
+    *ctx->result = (struct kv_result){ .type = ctx->op->type };
     size_t before = program->values.size;
     encoded_items_add(&program->values, &(struct kv_item){ .key = key,
                                                            .revision = program->revision + 1,
                                                            .create_revision = program->revision + 1,
                                                            .version = 1,
-                                                           .lease = step->op->lease });
-    return operation_count_result(step, before);
+                                                           .lease = ctx->op->lease });
+    return operation_count_result(ctx, before);
 }
 
-enum err put_create(const struct step *step, struct slice key)
+enum err put_create(const struct operation_context *ctx, struct slice key)
 {
-    enum err err = delete_if_hidden(step, key);
+    enum err err = delete_if_hidden(ctx, key);
     if (err == OK)
-        err = put_set(step, key, NULL, step->op->value);
-    return err == OK ? report_created_key(step, key) : err;
+        err = put_set(ctx, key, NULL, ctx->op->value);
+    return err == OK ? report_created_key(ctx, key) : err;
 }

@@ -38,10 +38,10 @@ enum {
 
 /* Finds the version that `key` had at `revision`.  If the key did not exist, zeroes *out and
  * returns OK. */
-static enum err find_at(const struct step *step, uint64_t revision, struct slice key,
+static enum err find_at(const struct operation_context *ctx, uint64_t revision, struct slice key,
                         struct version *out)
 {
-    enum err err = mvcc_find(&step->sm->mvcc, kv_view_at(revision), key, out, step->work);
+    enum err err = mvcc_find(&ctx->sm->mvcc, kv_view_at(revision), key, out, ctx->work);
     if (err == ERR_KEY_NOT_FOUND)
         *out = (struct version){ 0 };
     return err == ERR_KEY_NOT_FOUND ? OK : err;
@@ -69,35 +69,35 @@ static bool must_skip(const struct version *then, const struct version *now)
  * preview.  op->revision is the revision of that preview.  Returns ERR_CONDITION_FAILED if `key`
  * has changed since then.  Keys that the revert skips anyway, such as locks and other keys with a
  * lease, are allowed to change. */
-static enum err check_unchanged(const struct step *step, struct slice key,
+static enum err check_unchanged(const struct operation_context *ctx, struct slice key,
                                 const struct version *then, const struct version *now)
 {
     struct version previewed;
-    enum err err = find_at(step, step->op->revision, key, &previewed);
+    enum err err = find_at(ctx, ctx->op->revision, key, &previewed);
     if (err != OK || is_same_change(&previewed, now) ||
         (must_skip(then, &previewed) && must_skip(then, now)))
         return err;
-    step->program->outcome.failed_revision = now->row.at.revision;
+    ctx->program->outcome.failed_revision = now->row.at.revision;
     return ERR_CONDITION_FAILED;
 }
 
-static enum err compare(const struct step *step, struct slice key, struct version *then,
+static enum err compare(const struct operation_context *ctx, struct slice key, struct version *then,
                         struct version *now, bool *differs)
 {
     *differs = !is_same_change(then, now);
     if (!*differs || exists(then) != exists(now) || then->row.lease != now->row.lease ||
         then->row.value_size != now->row.value_size)
         return OK;
-    enum err err = mvcc_read_value(&step->sm->mvcc, key, then, step->work);
+    enum err err = mvcc_read_value(&ctx->sm->mvcc, key, then, ctx->work);
     if (err == OK)
-        err = mvcc_read_value(&step->sm->mvcc, key, now, step->work);
+        err = mvcc_read_value(&ctx->sm->mvcc, key, now, ctx->work);
     *differs = err == OK && !slice_equal(then->value, now->value);
     return err;
 }
 
-static void report(const struct step *step, struct slice key, enum revert_action action)
+static void report(const struct operation_context *ctx, struct slice key, enum revert_action action)
 {
-    struct kv_result *result = step->result;
+    struct kv_result *result = ctx->result;
     uint64_t *count = &result->skipped;
     if (action == REVERT_PUT)
         count = &result->put;
@@ -106,25 +106,25 @@ static void report(const struct step *step, struct slice key, enum revert_action
     *count += 1;
     if (*count > REVERT_LISTED_MAX || result->value.size >= REVERT_LISTED_BYTES)
         return;
-    revert_add_key(&step->program->values, key, action);
-    result->value.size = step->program->values.size;
+    revert_add_key(&ctx->program->values, key, action);
+    result->value.size = ctx->program->values.size;
 }
 
-static enum err write_change(const struct step *step, struct slice key, struct version *then,
-                             const struct version *now)
+static enum err write_change(const struct operation_context *ctx, struct slice key,
+                             struct version *then, const struct version *now)
 {
-    struct mvcc *mvcc = &step->sm->mvcc;
+    struct mvcc *mvcc = &ctx->sm->mvcc;
     struct index_row row;
-    step->program->changes++;
+    ctx->program->changes++;
     if (!exists(then)) {
-        mvcc_delete(mvcc, key, &now->row, step->work);
+        mvcc_delete(mvcc, key, &now->row, ctx->work);
         return OK;
     }
-    enum err err = mvcc_read_value(mvcc, key, then, step->work);
+    enum err err = mvcc_read_value(mvcc, key, then, ctx->work);
     if (err != OK)
         return err;
     const struct index_row *before = exists(now) ? &now->row : NULL;
-    return mvcc_put(mvcc, key, before, then->value, 0, &row, step->work);
+    return mvcc_put(mvcc, key, before, then->value, 0, &row, ctx->work);
 }
 
 /* Returns true if `key` is the key of a held distributed lock, and a put has overwritten it.  A
@@ -134,68 +134,68 @@ static enum err write_change(const struct step *step, struct slice key, struct v
  * A revert deletes the keys that were created after its target revision, but must never delete a
  * held lock.  Skipping keys that are attached to a lease protects most locks.  But a put without a
  * lease detaches the key, so an overwritten key needs this check. */
-static bool is_overwritten_held_lock(const struct step *step, struct slice key,
+static bool is_overwritten_held_lock(const struct operation_context *ctx, struct slice key,
                                      const struct version *now)
 {
     bool is_overwritten = now->row.version > 1;
     /* Recognize the lock by its name, which ends in "/" and the id of an existing lease. */
-    return is_overwritten && lock_key_is_unambiguous(key) && leases_is_lock_key(step->sm, key);
+    return is_overwritten && lock_key_is_unambiguous(key) && leases_is_lock_key(ctx->sm, key);
 }
 
-static enum err revert_key(const struct step *step, struct slice key)
+static enum err revert_key(const struct operation_context *ctx, struct slice key)
 {
-    const struct kv_op *op = step->op;
-    bool only_counts = op->dry_run || step->program->is_trial, differs = false;
+    const struct kv_op *op = ctx->op;
+    bool only_counts = op->dry_run || ctx->program->is_trial, differs = false;
     struct version then, now;
-    work_spend(step->work, WORK_OLD_VERSION);
-    enum err err = find_at(step, op->as_of, key, &then);
+    work_spend(ctx->work, WORK_OLD_VERSION);
+    enum err err = find_at(ctx, op->as_of, key, &then);
     if (err == OK)
-        err = find_at(step, step->program->revision, key, &now);
+        err = find_at(ctx, ctx->program->revision, key, &now);
     if (err == OK && only_counts && op->revision != 0)
-        err = check_unchanged(step, key, &then, &now);
+        err = check_unchanged(ctx, key, &then, &now);
     if (err == OK)
-        err = compare(step, key, &then, &now, &differs);
+        err = compare(ctx, key, &then, &now, &differs);
     if (err != OK || !differs)
         return err;
     bool would_delete = !exists(&then);
-    bool breaks_lock = would_delete && is_overwritten_held_lock(step, key, &now);
+    bool breaks_lock = would_delete && is_overwritten_held_lock(ctx, key, &now);
     if (must_skip(&then, &now) || breaks_lock) {
-        report(step, key, REVERT_SKIP);
+        report(ctx, key, REVERT_SKIP);
         return OK;
     }
-    report(step, key, exists(&then) ? REVERT_PUT : REVERT_DELETE);
-    step->result->copied_bytes += key_data_bytes(key.size, exists(&then) ? &then.row : NULL);
+    report(ctx, key, exists(&then) ? REVERT_PUT : REVERT_DELETE);
+    ctx->result->copied_bytes += key_data_bytes(key.size, exists(&then) ? &then.row : NULL);
     if (exists(&then))
-        growth_add_put(&step->program->growth, key.size, exists(&now) ? &now.row : NULL,
+        growth_add_put(&ctx->program->growth, key.size, exists(&now) ? &now.row : NULL,
                        then.row.value_size, false);
     else
-        step->program->growth.data_bytes -= (int64_t)key_data_bytes(key.size, &now.row);
-    return only_counts ? OK : write_change(step, key, &then, &now);
+        ctx->program->growth.data_bytes -= (int64_t)key_data_bytes(key.size, &now.row);
+    return only_counts ? OK : write_change(ctx, key, &then, &now);
 }
 
 /* Reverts the keys of a range to their values at the revision op->as_of.  The changed keys are
  * listed one batch at a time, into `program->page`.  The values of one batch may total gigabytes,
  * so the function may run out of time and return in the middle of a batch.  The next call resumes
  * at the offset `program->page_at`. */
-static enum err revert_range(const struct step *step)
+static enum err revert_range(const struct operation_context *ctx)
 {
-    struct program_state *program = step->program;
+    struct program_state *program = ctx->program;
     struct kv_item item;
     enum err err = OK;
     if (!program->is_range_unfinished || program->page_at == program->page.items.size) {
-        struct list_query query = list_query_of(step->op);
+        struct list_query query = list_query_of(ctx->op);
         query.keys_only = query.changed_only = true;
-        query.bytes_max = STEP_LIST_BYTES;
+        query.bytes_max = RANGE_PAGE_BYTES;
         list_result_continue(&program->page);
         program->page_at = 0;
-        err = mvcc_list(&step->sm->mvcc, kv_view_at(program->oldest), &query, &program->page,
-                        step->work);
+        err = mvcc_list(&ctx->sm->mvcc, kv_view_at(program->oldest), &query, &program->page,
+                        ctx->work);
     }
-    struct write_buffer *open = &step->sm->mvcc.tables.open;
-    while (err == OK && *step->work > 0 &&
+    struct write_buffer *open = &ctx->sm->mvcc.tables.open;
+    while (err == OK && *ctx->work > 0 &&
            encoded_items_next(&program->page.items, &program->page_at, &item)) {
         uint32_t changes = program->changes;
-        err = revert_key(step, item.key);
+        err = revert_key(ctx, item.key);
         bool most_keys_changed = program->page.unchanged <= program->page.n;
         open->writes_adjacent_keys = program->changes > changes && most_keys_changed;
     }
@@ -205,25 +205,25 @@ static enum err revert_range(const struct step *step)
     return err;
 }
 
-static enum err check_revisions(const struct step *step)
+static enum err check_revisions(const struct operation_context *ctx)
 {
-    const struct kv_op *op = step->op;
+    const struct kv_op *op = ctx->op;
     uint64_t oldest = op->revision != 0 && op->revision < op->as_of ? op->revision : op->as_of;
-    if (op->as_of > step->program->revision || op->revision > step->program->revision)
+    if (op->as_of > ctx->program->revision || op->revision > ctx->program->revision)
         return ERR_OUT_OF_RANGE;
-    if (oldest < step->sm->mvcc.compacted)
+    if (oldest < ctx->sm->mvcc.compacted)
         return ERR_COMPACTED;
-    step->program->oldest = oldest;
-    step->result->reverted_to = op->as_of;
+    ctx->program->oldest = oldest;
+    ctx->result->reverted_to = op->as_of;
     return OK;
 }
 
-enum err revert_run(const struct step *step)
+enum err revert_run(const struct operation_context *ctx)
 {
-    enum err err = step->program->is_range_unfinished ? OK : check_revisions(step);
+    enum err err = ctx->program->is_range_unfinished ? OK : check_revisions(ctx);
     if (err == OK)
-        err = step->op->scope == SCOPE_KEY ? revert_key(step, step->op->key) : revert_range(step);
-    if (err == OK && step->program->is_trial && !step->program->is_range_unfinished)
-        err = charges_check(step->sm, step->program->growth);
+        err = ctx->op->scope == SCOPE_KEY ? revert_key(ctx, ctx->op->key) : revert_range(ctx);
+    if (err == OK && ctx->program->is_trial && !ctx->program->is_range_unfinished)
+        err = charges_check(ctx->sm, ctx->program->growth);
     return err;
 }

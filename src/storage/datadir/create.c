@@ -145,7 +145,7 @@ static enum err copy_row(void *arg, const struct stream_row *row)
     progress_line_show("restoring", copy->done_bytes, copy->total_bytes, PROGRESS_BYTES);
     copy->done_bytes += ROW_HEADER_SIZE + row->key.size + row->value.size;
     bulk_load_state_row(&copy->load, row);
-    return bulk_load_step(&copy->load);
+    return bulk_load_commit_if_due(&copy->load);
 }
 
 static enum err copy_snapshot(const char *state, const struct creation *creation,

@@ -16,7 +16,7 @@
 #include <storage/lmdb_internals/page_check.h>
 #include <storage/snapshot/snapshot_swap.h>
 #include <storage/snapshot/verify.h>
-#include <storage/snapshot/verify_steps.h>
+#include <storage/snapshot/verify_private.h>
 #include <wire/log_record.h>
 
 #include <errno.h>

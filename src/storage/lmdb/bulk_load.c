@@ -19,16 +19,16 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-/* A bulk load commits in steps.  Each transaction holds at most 2 MiB of rows, and at most an
+/* A bulk load commits in batches.  Each transaction holds at most 2 MiB of rows, and at most an
  * eighth of the space allocated for the file. */
-enum { STEP_BYTES_MAX = 2 * 1024 * 1024, STEPS_MIN = 8 };
+enum { BATCH_BYTES_MAX = 2 * 1024 * 1024, BATCHES_MIN = 8 };
 
 void bulk_load_open(struct bulk_load *load, const char *path, const char *name, uint64_t map_bytes,
                     uint64_t space)
 {
     const unsigned flags = MDB_NOSUBDIR | MDB_NOLOCK | MDB_NOSYNC;
     char file[ENV_PATH_MAX];
-    *load = (struct bulk_load){ .step_bytes = MIN(STEP_BYTES_MAX, space / STEPS_MIN) };
+    *load = (struct bulk_load){ .batch_bytes = MIN(BATCH_BYTES_MAX, space / BATCHES_MIN) };
     int code = files_join(file, path, name);
     if (code == 0)
         code = lmdb_open_with(file, flags, map_bytes, &load->env);
@@ -50,9 +50,9 @@ enum err bulk_load_state_row(void *arg, const struct stream_row *row)
     return lmdb_err(load->txn.code);
 }
 
-enum err bulk_load_step(struct bulk_load *load)
+enum err bulk_load_commit_if_due(struct bulk_load *load)
 {
-    if (load->pending_bytes >= load->step_bytes && lmdb_txn_commit(&load->txn) == 0) {
+    if (load->pending_bytes >= load->batch_bytes && lmdb_txn_commit(&load->txn) == 0) {
         crash_point("load: step committed");
         load->pending_bytes = 0;
         lmdb_txn_begin(&load->txn, load->env);

@@ -19,9 +19,9 @@ struct bulk_load {
     struct lmdb_txn txn;
     /* The caller opens the databases in `txn`, and stores their handles here. */
     MDB_dbi dbis[STATE_DATABASES];
-    /* The size of the rows that are not committed yet, and the size at which bulk_load_step commits
-     * them. */
-    uint64_t pending_bytes, step_bytes;
+    /* The size of the rows that are not committed yet, and the size at which
+     * bulk_load_commit_if_due commits them. */
+    uint64_t pending_bytes, batch_bytes;
 };
 
 /* Opens the LMDB data file `<path>/<name>`, creating it if necessary, and allocates `space` bytes
@@ -31,9 +31,9 @@ void bulk_load_open(struct bulk_load *load, const char *path, const char *name, 
                     uint64_t space);
 /* Adds one row of a snapshot to its table in the state.  `load` is a struct bulk_load. */
 enum err bulk_load_state_row(void *load, const struct stream_row *row);
-/* Commits the pending rows if their size has reached `load->step_bytes`, and starts writing them to
- * the disk.  The commit skips the fsync, so the rows are not durable yet. */
-enum err bulk_load_step(struct bulk_load *load);
+/* Commits the pending rows if their size has reached `load->batch_bytes`, and starts writing them
+ * to the disk.  The commit skips the fsync, so the rows are not durable yet. */
+enum err bulk_load_commit_if_due(struct bulk_load *load);
 /* Commits the remaining rows and makes the file durable.  Then allocates `spare_bytes` of disk
  * beyond the file's end. */
 MUST_CHECK enum err bulk_load_finish(struct bulk_load *load, uint64_t spare_bytes);

@@ -166,7 +166,7 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     uint64_t page = lmdb_page_bytes(env);
     uint64_t end = lmdb_private_end_page(txn->txn) * page;
     /* The last `reserve` bytes of the allocated space are kept for transactions that free space. */
-    uint64_t reserve = allocation_step_bytes(&committer->allocation, env);
+    uint64_t reserve = allocation_increment_bytes(&committer->allocation, env);
     uint64_t wanted = end + free_list_bytes(txn->txn) + reserve;
     uint64_t disk_left_bytes = attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0;
     uint64_t allocated = allocation_grow(&committer->allocation, env, wanted, disk_left_bytes);

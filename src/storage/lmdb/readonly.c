@@ -22,7 +22,7 @@
 #include <storage/meta_table.h>
 #include <storage/readonly.h>
 #include <storage/snapshot/verify.h>
-#include <storage/snapshot/verify_steps.h>
+#include <storage/snapshot/verify_private.h>
 #include <storage/state_store.h>
 #include <storage/value_checksum.h>
 #include <wire/formats.h>
@@ -203,7 +203,7 @@ static enum err visit_all(struct readonly *readonly, MDB_dbi dbi, struct slice f
         before = key;
         if (!visit(arg, key, value))
             break;
-        code = table_cursor_step(&cursor, false);
+        code = table_cursor_move(&cursor, false);
     }
     table_cursor_close(&cursor);
     return code == MDB_NOTFOUND ? OK : lmdb_err(code);

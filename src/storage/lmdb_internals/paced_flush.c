@@ -1,9 +1,9 @@
-/* paced_flush.c - writes a large file to the disk in small steps, so that writes to the Raft log
+/* paced_flush.c - writes a large file to the disk in small chunks, so that writes to the Raft log
  * can run in between.
  *
- * The steps must happen after LMDB has written a transaction's pages, and before it syncs them.
+ * The chunks must happen after LMDB has written a transaction's pages, and before it syncs them.
  * LMDB has no hook there, so this file overrides libc's fdatasync.  The override always ends by
- * calling the real fdatasync, so durability does not depend on the steps. */
+ * calling the real fdatasync, so durability does not depend on the chunks. */
 #include <storage/lmdb_internals/paced_flush.h>
 
 #include <dlfcn.h>
@@ -15,12 +15,12 @@
 #include <unistd.h>
 
 enum {
-    /* A file is flushed in steps.  Each step covers this many bytes of the file, whether they are
+    /* A file is flushed in chunks.  Each chunk covers this many bytes of the file, whether they are
      * dirty or not. */
-    STEP_BYTES = 512 * 1024,
-    /* The most steps in which one file is flushed.  Each step may wait for the disk, so a very
-     * large file gets larger steps instead of more of them. */
-    STEPS_MAX = 4096,
+    CHUNK_BYTES = 512 * 1024,
+    /* The most chunks in which one file is flushed.  Each chunk may wait for the disk, so a very
+     * large file gets larger chunks instead of more of them. */
+    CHUNKS_MAX = 4096,
 };
 
 static _Thread_local bool paced;
@@ -51,15 +51,15 @@ int paced_flush_start(int fd)
     return write_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE);
 }
 
-static int write_in_steps(int fd)
+static int write_in_chunks(int fd)
 {
     struct stat file;
     if (fstat(fd, &file) != 0)
         return -1;
     uint64_t size = (uint64_t)file.st_size;
-    uint64_t step = (size / STEP_BYTES / STEPS_MAX + 1) * STEP_BYTES;
-    for (uint64_t at = 0; at < size; at += step)
-        if (write_range(fd, at, step, SYNC_FILE_RANGE_WAIT_AFTER) != 0)
+    uint64_t chunk = (size / CHUNK_BYTES / CHUNKS_MAX + 1) * CHUNK_BYTES;
+    for (uint64_t at = 0; at < size; at += chunk)
+        if (write_range(fd, at, chunk, SYNC_FILE_RANGE_WAIT_AFTER) != 0)
             return -1;
     return 0;
 }
@@ -85,7 +85,7 @@ __attribute__((weak, visibility("default"))) int fdatasync(int fd)
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, find_system_fdatasync);
     n_begun++;
-    if (paced && write_in_steps(fd) != 0)
+    if (paced && write_in_chunks(fd) != 0)
         return -1;
     return system_fdatasync(fd);
 }

@@ -2,7 +2,7 @@
  *
  * fdatasync queues all dirty pages of a file in one burst.  If it queued 100 MiB of the state
  * store's file, the next write to the Raft log would wait for longer than an election timeout.  A
- * paced flush first writes the pages a few at a time, so the log waits for one such step at
+ * paced flush first writes the pages a few at a time, so the log waits for one such chunk at
  * most. */
 #ifndef STORAGE_LMDB_INTERNALS_PACED_FLUSH_H
 #define STORAGE_LMDB_INTERNALS_PACED_FLUSH_H
@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 /* Turns paced flushing on or off for the calling thread.  While it is on, fdatasync writes the
- * file's dirty pages in small steps.  That also applies when LMDB calls fdatasync. */
+ * file's dirty pages in small chunks.  That also applies when LMDB calls fdatasync. */
 void paced_flush_enable(bool enabled);
 
 /* Returns how many calls of fdatasync this thread has begun.  The calls are counted by the override

@@ -281,7 +281,7 @@ static enum err state_seek(struct state_cursor *cursor, struct slice key, bool b
     return deliver(cursor, row, found_key, value);
 }
 
-static enum err state_step(struct state_cursor *cursor, bool backward, struct slice *found_key,
+static enum err state_move(struct state_cursor *cursor, bool backward, struct slice *found_key,
                            struct slice *value)
 {
     if (cursor->at == NULL)
@@ -325,7 +325,7 @@ static const struct state_store_ops ops = {
     .cursor_open = state_cursor_open,
     .cursor_close = state_cursor_close,
     .seek = state_seek,
-    .step = state_step,
+    .move = state_move,
     .install = state_install,
     .allocate = state_allocate,
     .stats = state_stats_get,

@@ -10,7 +10,7 @@
 #include <storage/snapshot/state_stream.h>
 #include <storage/snapshot/stream_view.h>
 #include <storage/snapshot/verify.h>
-#include <storage/snapshot/verify_steps.h>
+#include <storage/snapshot/verify_private.h>
 #include <wire/checksum.h>
 #include <wire/row_stream.h>
 

@@ -232,7 +232,7 @@ enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes
     in->size += bytes.size;
     enum err err = row_decoder_feed(&in->reader.decoder, bytes);
     if (err == OK)
-        err = bulk_load_step(&in->load);
+        err = bulk_load_commit_if_due(&in->load);
     crash_point("snapshot: part written");
     return err == OK ? OK
                      : discard(in, state_stream_end(&in->reader, err), in->verifier.fault.text);

@@ -22,7 +22,7 @@
 #include <storage/snapshot/snapshot_incoming.h>
 #include <storage/snapshot/snapshot_outgoing.h>
 #include <storage/snapshot/verify.h>
-#include <storage/snapshot/verify_steps.h>
+#include <storage/snapshot/verify_private.h>
 #include <storage/snapshot_store.h>
 #include <storage/state_store.h>
 #include <storage/storage.h>

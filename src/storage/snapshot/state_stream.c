@@ -5,7 +5,7 @@
 #include <base/encoding/text.h>
 #include <base/slice.h>
 #include <storage/format_version.h>
-#include <storage/snapshot/verify_steps.h>
+#include <storage/snapshot/verify_private.h>
 #include <wire/formats.h>
 #include <wire/snapshot_info.h>
 
@@ -43,7 +43,7 @@ enum err state_stream_scan(struct state_store *store, const struct stream_row *f
             if (err != OK)
                 break;
             struct slice previous = row.key;
-            err = store->ops->step(cursor, false, &row.key, &row.value);
+            err = store->ops->move(cursor, false, &row.key, &row.value);
             if (err == OK && slice_compare(previous, row.key) >= 0) {
                 /* The keys do not ascend, so a damaged page has misled the cursor. */
                 err = ERR_CORRUPT;

@@ -105,7 +105,7 @@ static enum err view_seek(struct state_cursor *cursor, struct slice key, bool ba
     return deliver(cursor, found_key, value);
 }
 
-static enum err view_step(struct state_cursor *cursor, bool backward, struct slice *found_key,
+static enum err view_move(struct state_cursor *cursor, bool backward, struct slice *found_key,
                           struct slice *value)
 {
     if (backward)
@@ -162,7 +162,7 @@ struct state_store *stream_view_new(void)
         .cursor_open = view_cursor_open,
         .cursor_close = view_cursor_close,
         .seek = view_seek,
-        .step = view_step,
+        .move = view_move,
         .close = view_close,
     };
     struct stream_view *view = memory_new(sizeof *view);

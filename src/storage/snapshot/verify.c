@@ -17,7 +17,7 @@
 #include <storage/lmdb_internals/page_check.h>
 #include <storage/meta_rows.h>
 #include <storage/snapshot/snapshot_progress.h>
-#include <storage/snapshot/verify_steps.h>
+#include <storage/snapshot/verify_private.h>
 #include <storage/value_checksum.h>
 #include <wire/checksum.h>
 #include <wire/formats.h>

@@ -68,7 +68,7 @@ static const struct version versions[CLUSTER_VERSION_NEWEST + 1] = {
         .aspects = BIT(ASPECT_EXISTS) | BIT(ASPECT_VALUE) | BIT(ASPECT_REVISION) |
                    BIT(ASPECT_CREATE_REVISION) | BIT(ASPECT_VERSION) | BIT(ASPECT_LEASE) |
                    BIT(ASPECT_NUMBER) | BIT(ASPECT_COUNT),
-        .rules = { .steps_max = 10241 },
+        .rules = { .operations_max = 10241 },
     },
 };
 
@@ -94,14 +94,14 @@ static unsigned version_of_op(const struct kv_op *op)
     return UINT16_MAX;
 }
 
-static unsigned version_of_type(enum command_type type, uint32_t steps)
+static unsigned version_of_type(enum command_type type, uint32_t operations)
 {
     uint64_t commands = 0;
     if (type == COMMAND_NEXT)
         return CLUSTER_VERSION_NEWEST + 1;
     for (unsigned v = CLUSTER_VERSION_FIRST; v <= CLUSTER_VERSION_NEWEST; v++) {
         commands |= versions[v].commands;
-        if ((commands & BIT(type)) != 0 && steps <= versions[v].rules.steps_max)
+        if ((commands & BIT(type)) != 0 && operations <= versions[v].rules.operations_max)
             return v;
     }
     return UINT16_MAX;

@@ -245,7 +245,7 @@ static size_t report_size(const struct frame *frame)
 static void write_report(struct writer *writer, const struct frame *frame)
 {
     const struct measurements *measured = &frame->report.measured;
-    ASSERT(measured->n <= MEMBERS_MAX && frame->report.pause_ms / PAUSE_STEP_MS <= UINT8_MAX);
+    ASSERT(measured->n <= MEMBERS_MAX && frame->report.pause_ms / PAUSE_UNIT_MS <= UINT8_MAX);
     write_u64(writer, frame->report.space.charge_limit);
     write_u64(writer, frame->report.space.free_bytes);
     write_u64(writer, frame->report.space.entry_bytes);
@@ -254,7 +254,7 @@ static void write_report(struct writer *writer, const struct frame *frame)
     write_u8(writer, (uint8_t)frame->report.health);
     write_u8(writer, measured->degraded);
     write_u8(writer, measured->n);
-    write_u8(writer, (uint8_t)(frame->report.pause_ms / PAUSE_STEP_MS));
+    write_u8(writer, (uint8_t)(frame->report.pause_ms / PAUSE_UNIT_MS));
     write_u32(writer, frame->report.write_ms);
     write_u8(writer, frame->report.priority);
     write_u8(writer, (uint8_t)(flag_if(frame->report.witness, REPORT_WITNESS) |
@@ -287,7 +287,7 @@ static bool read_report(struct reader *reader, struct frame *out)
     out->report.health = read_u8(reader);
     measured->degraded = read_u8(reader);
     measured->n = read_u8(reader);
-    out->report.pause_ms = (uint32_t)read_u8(reader) * PAUSE_STEP_MS;
+    out->report.pause_ms = (uint32_t)read_u8(reader) * PAUSE_UNIT_MS;
     out->report.write_ms = read_u32(reader);
     out->report.priority = read_u8(reader);
     uint8_t flags = read_u8(reader);

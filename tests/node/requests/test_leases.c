@@ -597,7 +597,7 @@ LOOP_TEST(results_stay_valid_after_later_requests_and_node_shutdown, 0, 3)
     struct cluster *cluster = cluster_new(
         &(struct cluster_options){ .n = 3, .seed = 1, .delay_min_ms = 1, .delay_max_ms = 2 });
     cluster_run(cluster, 2000);
-    const struct kv_op steps[] = {
+    const struct kv_op operations[] = {
         { .type = KV_SET, .key = slice_text("k"), .value = slice_text("first"), .lease = LEASE },
         { .type = KV_GET, .key = slice_text("k") },
     };
@@ -605,7 +605,7 @@ LOOP_TEST(results_stay_valid_after_later_requests_and_node_shutdown, 0, 3)
         { .type = OP_WRITE,
           .write.command =
               command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = TTL_MS }) },
-        { .type = OP_WRITE, .write.command = command_encode_program(steps, 2) },
+        { .type = OP_WRITE, .write.command = command_encode_program(operations, 2) },
         { .type = OP_KEEPALIVE, .keepalive = { .lease = LEASE, .query_only = true } },
         { .type = OP_GET, .get.key = slice_text("k") },
         { .type = OP_LEASE_GET, .lease.id = LEASE },

@@ -1,7 +1,7 @@
 /* test_space_decide.c - the decisions about space, for real numbers.
  *
  * The tables continue the worked example under "Space" in docs/internals/STORAGE.md: 902 MiB are
- * charged, and a step is a quarter of a MiB.  All sizes are in MiB. */
+ * charged, and a granule is a quarter of a MiB.  All sizes are in MiB. */
 #include "mebibytes.h"
 #include "tests/support/test.h"
 
@@ -13,7 +13,7 @@ enum {
     NO_REPORTS = 1 << 0,
     NEW_QUOTA = 1 << 1,
     STALLED = 1 << 2,
-    LOGS_FULL = 1 << 3,    /* Every log has space for one step and no more. */
+    LOGS_FULL = 1 << 3,    /* Every log has space for one granule and no more. */
     OWN_LOG_FULL = 1 << 4, /* That is true only of the leader's log. */
     HAS_HISTORY = 1 << 5,  /* A compaction could free 30 MiB. */
     HAS_WAITED = 1 << 6,   /* The write has waited for a second. */
@@ -41,7 +41,7 @@ static struct leader_facts leader_with(struct cluster_space space, unsigned flag
         .own = majority,
         .logged = { .charged = mib(902), .charge_limit = mib(space.logged_limit) },
         .configured_quota = flags & NEW_QUOTA ? mib(500) : 0,
-        .step_bytes = mib(0.25),
+        .granule_bytes = mib(0.25),
         .history_bytes = flags & HAS_HISTORY ? mib(30) : 0,
         .old_bytes = flags & HAS_HISTORY ? mib(30) : 0,
         .can_compact = (flags & HAS_HISTORY) != 0,

@@ -1,9 +1,9 @@
-/* draw.c - random choices, hostile patterns, and programs of many equal steps. */
+/* draw.c - random choices, hostile patterns, and programs of many equal operations. */
 #include "draw.h"
 
 #include "tests/statemachine/statemachine_fixture.h"
 
-static struct kv_op steps[PROGRAM_OPS_MAX];
+static struct kv_op operations[PROGRAM_OPS_MAX];
 
 /* ---- choices */
 
@@ -56,23 +56,24 @@ struct slice draw_delimiter(struct draw *draw)
 static void set_program(struct request *request, uint32_t n)
 {
     request->op.type = OP_WRITE;
-    request->op.write.command = batch_of(steps, n);
+    request->op.write.command = batch_of(operations, n);
 }
 
-void request_repeat(struct request *request, struct kv_op step, uint32_t n)
+void request_repeat(struct request *request, struct kv_op operation, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++)
-        steps[i] = step;
+        operations[i] = operation;
     set_program(request, n);
 }
 
-void request_for_each_key(struct draw *draw, struct request *request, struct kv_op step, uint32_t n)
+void request_for_each_key(struct draw *draw, struct request *request, struct kv_op operation,
+                          uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++) {
-        steps[i] = step;
-        steps[i].key = dataset_key(draw->data, draw->copy * n + i);
-        if (step.ttl_ms > 0)
-            steps[i].lease = dataset_new_id(draw->data);
+        operations[i] = operation;
+        operations[i].key = dataset_key(draw->data, draw->copy * n + i);
+        if (operation.ttl_ms > 0)
+            operations[i].lease = dataset_new_id(draw->data);
     }
     set_program(request, n);
 }
@@ -81,8 +82,8 @@ void request_add_put(struct request *request)
 {
     struct blob *program = request->op.write.command;
     struct command command;
-    ck_assert_int_eq(command_decode(blob_slice(program), steps, &command), OK);
-    steps[command.n] = op_set("written", "");
+    ck_assert_int_eq(command_decode(blob_slice(program), operations, &command), OK);
+    operations[command.n] = op_set("written", "");
     set_program(request, command.n + 1);
     blob_unref(program);
 }

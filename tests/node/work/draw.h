@@ -17,8 +17,8 @@ struct draw {
     uint64_t random;
     uint32_t copy;              /* counts the requests; for those that need distinct keys or ids */
     uint64_t prepared_revision; /* the latest revision when the measurement began */
-    char choices[256];          /* all that was drawn, for messages: " steps=256 descending=1" */
-    struct request *waiting;    /* see draw_waiting_request */
+    char choices[256];       /* all that was drawn, for messages: " operations=256 descending=1" */
+    struct request *waiting; /* see draw_waiting_request */
     uint32_t n_waiting;
 };
 
@@ -38,10 +38,11 @@ struct slice draw_pattern(struct draw *draw);
 /* The same for a delimiter. */
 struct slice draw_delimiter(struct draw *draw);
 
-/* Makes the request a program with `n` times this step. */
-void request_repeat(struct request *request, struct kv_op step, uint32_t n);
-/* The same, but each step gets the next key of the dataset, and a new lease if it has a ttl. */
-void request_for_each_key(struct draw *draw, struct request *request, struct kv_op step,
+/* Makes the request a program with `n` times this operation. */
+void request_repeat(struct request *request, struct kv_op operation, uint32_t n);
+/* The same, but each operation gets the next key of the dataset, and a new lease if it has a ttl.
+ */
+void request_for_each_key(struct draw *draw, struct request *request, struct kv_op operation,
                           uint32_t n);
 /* Adds a put to the end of the request's program, so that the program goes through the log. */
 void request_add_put(struct request *request);

@@ -19,13 +19,14 @@ enum {
 
 /* ---- programs on single keys */
 
-/* The number of steps for a program whose steps each name a key, and a value if `with_values`. */
-static uint32_t draw_steps(struct draw *draw, bool with_values)
+/* The number of operations for a program whose operations each name a key, and a value if
+ * `with_values`. */
+static uint32_t draw_operations(struct draw *draw, bool with_values)
 {
     const struct dataset_shape *shape = draw->data->shape;
-    uint32_t step_bytes = shape->key_size + (with_values ? shape->value_size : 0);
-    uint32_t steps = DRAW(draw, "steps", 1, 15, 16, 256, BATCH_OPS_ORDINARY - 1, 4096);
-    return (uint32_t)min_u64(steps, 1 + PROGRAM_BYTES_MAX / step_bytes);
+    uint32_t operation_bytes = shape->key_size + (with_values ? shape->value_size : 0);
+    uint32_t operations = DRAW(draw, "steps", 1, 15, 16, 256, BATCH_OPS_ORDINARY - 1, 4096);
+    return (uint32_t)min_u64(operations, 1 + PROGRAM_BYTES_MAX / operation_bytes);
 }
 
 /* A program that only reads runs either outside the log, or in it because of a put. */
@@ -42,39 +43,39 @@ static void puts_of_keys(struct draw *draw, struct request *request)
     const struct kv_op put = { KV_SET, .value = dataset_value(draw->data),
                                .lease = lease == SHARED ? SHARED_LEASE : 0,
                                .ttl_ms = lease == TTL ? LEASE_TTL_MAX_MS : 0 };
-    request_for_each_key(draw, request, put, draw_steps(draw, true));
+    request_for_each_key(draw, request, put, draw_operations(draw, true));
 }
 
 static void puts_that_keep_the_value(struct draw *draw, struct request *request)
 {
     const struct kv_op put = { KV_SET, .condition = CONDITION_EXISTS, .keep_value = true,
                                .keep_lease = true };
-    uint32_t steps = draw_steps(draw, true);
-    request_for_each_key(draw, request, put, steps);
+    uint32_t operations = draw_operations(draw, true);
+    request_for_each_key(draw, request, put, operations);
 }
 
 static void additions(struct draw *draw, struct request *request)
 {
     const struct kv_op add = { KV_ADD, .ttl_ms = draw_flag(draw, "ttl") ? LEASE_TTL_MAX_MS : 0 };
-    request_for_each_key(draw, request, add, draw_steps(draw, false));
+    request_for_each_key(draw, request, add, draw_operations(draw, false));
 }
 
 static void touches(struct draw *draw, struct request *request)
 {
     const struct kv_op touch = { KV_TOUCH, .ttl_ms = LEASE_TTL_MAX_MS };
-    request_for_each_key(draw, request, touch, draw_steps(draw, false));
+    request_for_each_key(draw, request, touch, draw_operations(draw, false));
 }
 
 static void deletes_of_keys(struct draw *draw, struct request *request)
 {
     const struct kv_op delete = { .type = KV_DELETE };
-    request_for_each_key(draw, request, delete, draw_steps(draw, false));
+    request_for_each_key(draw, request, delete, draw_operations(draw, false));
 }
 
 static void gets_in_a_program(struct draw *draw, struct request *request)
 {
     const struct kv_op get = { KV_GET, .deferrable = draw_flag(draw, "deferrable") };
-    request_for_each_key(draw, request, get, draw_steps(draw, true));
+    request_for_each_key(draw, request, get, draw_operations(draw, true));
     draw_logging(draw, request);
 }
 
@@ -82,21 +83,21 @@ static void comparisons_of_keys(struct draw *draw, struct request *request)
 {
     const struct kv_op guard = { KV_GUARD, .relation = RELATION_GTE,
                                  .aspect = DRAW(draw, "aspect", ASPECT_VERSION, ASPECT_VALUE) };
-    request_for_each_key(draw, request, guard, draw_steps(draw, true));
+    request_for_each_key(draw, request, guard, draw_operations(draw, true));
     draw_logging(draw, request);
 }
 
-/* The last step fails, so all puts are rolled back. */
+/* The last operation fails, so all puts are rolled back. */
 static void puts_that_are_rolled_back(struct draw *draw, struct request *request)
 {
-    static struct kv_op steps[BATCH_OPS_MAX];
-    uint32_t n = draw_steps(draw, false);
+    static struct kv_op operations[BATCH_OPS_MAX];
+    uint32_t n = draw_operations(draw, false);
     for (uint32_t i = 0; i < n; i++)
-        steps[i] = (struct kv_op){ KV_SET, .key = dataset_key(draw->data, i) };
-    steps[n] =
+        operations[i] = (struct kv_op){ KV_SET, .key = dataset_key(draw->data, i) };
+    operations[n] =
         (struct kv_op){ KV_GET, .key = slice_text("missing"), .condition = CONDITION_EXISTS };
     request->op.type = OP_WRITE;
-    request->op.write.command = command_encode_program(steps, n + 1);
+    request->op.write.command = command_encode_program(operations, n + 1);
 }
 
 static void request_idempotent_list(struct request *request, const char *key)
@@ -233,26 +234,27 @@ static void deletes_of_ranges(struct draw *draw, struct request *request)
     request_repeat(request, delete, DRAW(draw, "ranges", 1, 16));
 }
 
-/* A step that can fail follows the deletes, so the program has a trial, which it does not pass. */
+/* An operation that can fail follows the deletes, so the program has a trial, which it does not
+ * pass. */
 static void trials(struct draw *draw, struct request *request)
 {
-    static struct kv_op steps[RANGES + BATCH_OPS_MAX];
-    uint32_t n = DRAW(draw, "ranges", 1, RANGES - 1), gets = draw_steps(draw, false);
+    static struct kv_op operations[RANGES + BATCH_OPS_MAX];
+    uint32_t n = DRAW(draw, "ranges", 1, RANGES - 1), gets = draw_operations(draw, false);
     for (uint32_t i = 0; i < n; i++)
-        steps[i] = (struct kv_op){ KV_DELETE, SCOPE_PREFIX, .key = slice_text(EMPTY_PREFIX) };
-    steps[n++] = (struct kv_op){ KV_DELETE, SCOPE_PREFIX, .key = ALL_KEYS };
+        operations[i] = (struct kv_op){ KV_DELETE, SCOPE_PREFIX, .key = slice_text(EMPTY_PREFIX) };
+    operations[n++] = (struct kv_op){ KV_DELETE, SCOPE_PREFIX, .key = ALL_KEYS };
     for (uint32_t i = 0; i < gets && n < BATCH_OPS_ORDINARY; i++)
-        steps[n++] = (struct kv_op){ KV_GET, .key = dataset_key(draw->data, i),
-                                     .condition = CONDITION_EXISTS };
+        operations[n++] = (struct kv_op){ KV_GET, .key = dataset_key(draw->data, i),
+                                          .condition = CONDITION_EXISTS };
     request->op.type = OP_WRITE;
-    request->op.write.command = command_encode_program(steps, n);
+    request->op.write.command = command_encode_program(operations, n);
 }
 
 static void revert(struct draw *draw, struct request *request)
 {
-    const struct kv_op step = { KV_REVERT, SCOPE_PREFIX, ALL_KEYS, .as_of = draw->data->past,
-                                .dry_run = draw_flag(draw, "dry_run") };
-    request_repeat(request, step, 1);
+    const struct kv_op operation = { KV_REVERT, SCOPE_PREFIX, ALL_KEYS, .as_of = draw->data->past,
+                                     .dry_run = draw_flag(draw, "dry_run") };
+    request_repeat(request, operation, 1);
 }
 
 /* ---- reads */
@@ -575,7 +577,7 @@ static void waiting_comparisons(struct draw *draw, struct request *request)
 {
     const struct kv_op guard = { KV_GUARD, .aspect = ASPECT_VERSION, .relation = RELATION_GTE };
     request_for_each_key(draw, request, guard,
-                         (uint32_t)min_u64(draw_steps(draw, false), WAITING_OPS_MAX));
+                         (uint32_t)min_u64(draw_operations(draw, false), WAITING_OPS_MAX));
     make_waiting(draw, request, 100);
 }
 

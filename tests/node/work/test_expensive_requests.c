@@ -48,9 +48,9 @@ static enum err seek(struct state_cursor *c, struct slice from, bool backward, s
     return count(store->seek(c, from, backward, key, row), SEARCH, row);
 }
 
-static enum err step(struct state_cursor *c, bool backward, struct slice *key, struct slice *row)
+static enum err move(struct state_cursor *c, bool backward, struct slice *key, struct slice *row)
 {
-    return count(store->step(c, backward, key, row), 1, row);
+    return count(store->move(c, backward, key, row), 1, row);
 }
 
 static void iterate(void)
@@ -79,7 +79,7 @@ static void start(void)
     counting = *(store = node->state->ops);
     counting.get = get;
     counting.seek = seek;
-    counting.step = step;
+    counting.move = move;
     node->state->ops = &counting;
 }
 
@@ -202,7 +202,7 @@ TEST(a_comparison_reads_no_key_after_the_one_that_decides_it)
     cluster_free(cluster);
 }
 
-TEST(the_longest_programs_cost_in_proportion_to_their_steps)
+TEST(the_longest_programs_cost_in_proportion_to_their_operations)
 {
     const struct kv_op append = { KV_APPEND, SCOPE_PREFIX, .key = slice_text("q") };
     const struct kv_op add = { KV_ADD, .key = slice_text("n"), .number = 1, .has_max = true,
@@ -310,8 +310,8 @@ static clock_t time_to_authorize(uint32_t key)
     return least;
 }
 
-/* Permissions are in memory, so the store cannot count this.  A scan for each step makes the factor
- * several hundred. */
+/* Permissions are in memory, so the store cannot count this.  A scan for each operation makes the
+ * factor several hundred. */
 TEST(the_longest_program_finds_the_last_permission_as_fast_as_the_first)
 {
     start();

@@ -76,10 +76,10 @@ struct core_node {
     struct raft *raft;
     struct raft_config config;
     struct sim_clock clock;
-    struct raft_update update;                /* of the last step */
+    struct raft_update update;                /* of the last event */
     raft_index commit_seen;                   /* highest across restarts */
     struct raft_members base_members;         /* before any configuration in the log */
-    const struct raft_members *config_before; /* in use before this step */
+    const struct raft_members *config_before; /* in use before this event */
     uint64_t timer_us;                        /* when a tick is scheduled; UINT64_MAX: none */
 
     raft_term disk_term;
@@ -270,8 +270,9 @@ enum core_event {
 struct core_world *core_world(void); /* one for all runs of this process */
 void core_world_begin(struct core_world *w, uint64_t seed, uint64_t *coverage);
 raft_msec core_now(const struct core_world *w, uint32_t node);
-enum raft_status core_world_step(struct core_world *w, uint32_t node,
-                                 const struct raft_event *event, const struct core_entry *entries);
+enum raft_status core_world_handle(struct core_world *w, uint32_t node,
+                                   const struct raft_event *event,
+                                   const struct core_entry *entries);
 enum raft_status core_propose(struct core_world *w, uint32_t node, uint32_t n);
 enum raft_status core_read(struct core_world *w, uint32_t node);
 void core_deliver(struct core_world *w, uint32_t packet);
@@ -351,8 +352,8 @@ void core_check_truncation(struct core_world *w, const struct core_node *n, raft
                            const struct core_entry *new);
 void core_check_install(struct core_world *w, const struct core_node *n,
                         const struct core_entry *snapshot);
-void core_check_step(struct core_world *w, struct core_node *n, raft_term term, raft_id vote,
-                     raft_index commit);
+void core_check_event(struct core_world *w, struct core_node *n, raft_term term, raft_id vote,
+                      raft_index commit);
 void core_check_stored(struct core_world *w, const struct core_node *n,
                        const struct core_write *write);
 void core_check_release(struct core_world *w, const struct core_node *n,

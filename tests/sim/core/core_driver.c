@@ -1,4 +1,5 @@
-/* core_driver.c - the driver of tier 1: steps a core and does what its update asks for. */
+/* core_driver.c - the driver of tier 1: passes events to a core and does what its update asks for.
+ */
 #include "tests/sim/core/core.h"
 
 #include <base/blob.h>
@@ -211,7 +212,7 @@ static void release_result_blobs(struct core_world *w, struct core_node *n)
         uint32_t packet = n->held[i];
         n->n_held--;
         memmove(&n->held[i], &n->held[i + 1], (n->n_held - i) * sizeof n->held[0]);
-        release(w, n, packet); /* a message to itself steps the node again */
+        release(w, n, packet); /* a message to itself is the next event of the node */
     }
 }
 
@@ -272,10 +273,10 @@ void core_deliver(struct core_world *w, uint32_t number)
     struct raft_event event = { .type = RAFT_RECV };
     event.recv.msg = &packet.msg;
     event.recv.entries = heads;
-    core_world_step(w, to, &event, packet.entries);
+    core_world_handle(w, to, &event, packet.entries);
 }
 
-/* ---- the step */
+/* ---- the event */
 
 static const char *event_name(const struct raft_event *event)
 {
@@ -287,8 +288,8 @@ static const char *event_name(const struct raft_event *event)
                                     : names[event->type];
 }
 
-static void trace_step(struct core_world *w, const struct core_node *n,
-                       const struct raft_event *event, enum raft_status status)
+static void trace_handled(struct core_world *w, const struct core_node *n,
+                          const struct raft_event *event, enum raft_status status)
 {
     const struct raft_msg *msg = event->type == RAFT_RECV ? event->recv.msg : NULL;
     static const char *const verdicts[] = { "ok", "not-leader", "busy", "invalid" };
@@ -322,7 +323,7 @@ static void hold_messages(struct core_world *w, uint32_t node)
         sent.sent.peer = cut[i].to;
         sent.sent.last = cut[i].last;
         w->coverage[CORE_CUT_SHORT]++;
-        core_world_step(w, node, &sent, NULL);
+        core_world_handle(w, node, &sent, NULL);
     }
 }
 
@@ -331,8 +332,8 @@ raft_msec core_now(const struct core_world *w, uint32_t node)
     return sim_local_ms(&w->node[node]->clock, w->now_us);
 }
 
-enum raft_status core_world_step(struct core_world *w, uint32_t node,
-                                 const struct raft_event *event, const struct core_entry *entries)
+enum raft_status core_world_handle(struct core_world *w, uint32_t node,
+                                   const struct raft_event *event, const struct core_entry *entries)
 {
     struct core_node *n = w->node[node];
     struct raft_event timed = *event;
@@ -342,11 +343,11 @@ enum raft_status core_world_step(struct core_world *w, uint32_t node,
     raft_id vote = n->update.vote;
     n->config_before = core_config(w, n);
     sim_count_event();
-    enum raft_status status = raft_step(n->raft, &timed, &n->update);
+    enum raft_status status = raft_handle(n->raft, &timed, &n->update);
     if (sim_trace_file != NULL)
-        trace_step(w, n, event, status);
+        trace_handled(w, n, event, status);
     save(w, n, entries);
-    core_check_step(w, n, term, vote, commit);
+    core_check_event(w, n, term, vote, commit);
     core_check_witnesses(w, n, event);
     if (n->update.what & RAFT_CONTRADICTED)
         MUST(false,
@@ -386,7 +387,7 @@ enum raft_status core_propose(struct core_world *w, uint32_t node, uint32_t n)
     struct raft_event event = { .type = RAFT_PROPOSE };
     event.propose.kinds = kinds;
     event.propose.n = n;
-    return core_world_step(w, node, &event, entries);
+    return core_world_handle(w, node, &event, entries);
 }
 
 enum raft_status core_read(struct core_world *w, uint32_t node)
@@ -398,7 +399,7 @@ enum raft_status core_read(struct core_world *w, uint32_t node)
     w->read[event.read.tag].floor = w->committed;
     bool early =
         n->update.role == RAFT_LEADER && raft_term_at(n->raft, n->update.commit) != n->update.term;
-    enum raft_status status = core_world_step(w, node, &event, NULL);
+    enum raft_status status = core_world_handle(w, node, &event, NULL);
     if (status != RAFT_OK)
         w->read[event.read.tag].open = false;
     w->coverage[CORE_READS_EARLY] += early && status == RAFT_OK;

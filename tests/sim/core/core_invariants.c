@@ -1,4 +1,4 @@
-/* core_invariants.c - the invariants of tier 1.  After every step only what can have changed is
+/* core_invariants.c - the invariants of tier 1.  After every event only what can have changed is
  * checked; each entry carries a hash of itself and all before it, so one comparison covers a log.
  */
 #include "tests/sim/core/core.h"
@@ -186,8 +186,8 @@ static void check_reads(struct core_world *w, const struct core_node *n)
     }
 }
 
-void core_check_step(struct core_world *w, struct core_node *n, raft_term term, raft_id vote,
-                     raft_index commit)
+void core_check_event(struct core_world *w, struct core_node *n, raft_term term, raft_id vote,
+                      raft_index commit)
 {
     MUST(raft_last_index(n->raft) == n->log.last, "the last index");
     MUST(raft_first_index(n->raft) == n->log.base + 1, "the first index");

@@ -239,7 +239,7 @@ static enum raft_status change_to(struct core_world *w, uint32_t node,
 {
     struct raft_event event = { .type = RAFT_CHANGE };
     event.change.members = members;
-    enum raft_status status = core_world_step(w, node, &event, NULL);
+    enum raft_status status = core_world_handle(w, node, &event, NULL);
     w->coverage[CORE_CHANGES] += status == RAFT_OK;
     w->coverage[CORE_CHANGES_BUSY] += status == RAFT_BUSY;
     return status;

@@ -50,7 +50,7 @@ static void report_latency(struct core_world *w, uint32_t i, bool truthful)
     event.latency.round_trip_ms =
         truthful ? w->machine.round_trip_us / 1000 : sim_swarm(&w->random, FALSE_ROUND_TRIP_MS);
     event.latency.pause_ms = truthful ? 0 : event.latency.write_ms;
-    core_world_step(w, i, &event, NULL);
+    core_world_handle(w, i, &event, NULL);
 }
 
 static void restart(struct core_world *w, uint32_t i, raft_index applied)
@@ -182,7 +182,7 @@ static void lose(struct core_world *w, uint32_t packet)
     struct raft_event event = { .type = RAFT_UNREACHABLE };
     event.unreachable.peer = msg.to;
     if (w->node[core_slot(msg.from)]->up && !w->node[core_slot(msg.from)]->paused)
-        core_world_step(w, core_slot(msg.from), &event, NULL);
+        core_world_handle(w, core_slot(msg.from), &event, NULL);
 }
 
 void core_post(struct core_world *w, uint32_t packet)
@@ -283,7 +283,7 @@ static void inject_event(struct core_world *w, uint32_t i, enum fault fault)
     else
         event.disk.stalled = sim_below(&w->random, 2) == 0;
     w->coverage[CORE_STALLS] += fault == FAULT_STALL;
-    core_world_step(w, i, &event, NULL);
+    core_world_handle(w, i, &event, NULL);
     if (fault == FAULT_STALL)
         report_latency(w, i, sim_below(&w->random, 2) == 0);
 }
@@ -300,8 +300,8 @@ static void depose_leaving_leader(struct core_world *w)
     TRACE("%10" PRIu64 "  n%u is leaving, and is cut off", w->now_us, i + 1);
     for (uint32_t k = 0; k < w->n; k++)
         w->cut[i][k] = true;
-    core_world_step(w, i, &(struct raft_event){ .type = RAFT_DISK, .disk.stalled = true }, NULL);
-    core_world_step(w, i, &(struct raft_event){ .type = RAFT_DISK }, NULL);
+    core_world_handle(w, i, &(struct raft_event){ .type = RAFT_DISK, .disk.stalled = true }, NULL);
+    core_world_handle(w, i, &(struct raft_event){ .type = RAFT_DISK }, NULL);
 }
 
 static enum fault pick_fault(struct core_world *w)
@@ -404,7 +404,7 @@ static void on_node_event(struct core_world *w, const struct sim_event *event)
         n->timer_us = UINT64_MAX;
         struct raft_event tick = { .type = RAFT_TICK };
         if (core_now(w, event->a) >= n->update.deadline)
-            core_world_step(w, event->a, &tick, NULL);
+            core_world_handle(w, event->a, &tick, NULL);
         core_timer_set(w, event->a);
     }
 }
@@ -519,7 +519,7 @@ static void heal(struct core_world *w)
         if (!n->up)
             restart(w, i, sim_below(r, 2) == 0 ? 0 : n->commit_seen);
         struct raft_event event = { .type = RAFT_DISK };
-        core_world_step(w, i, &event, NULL);
+        core_world_handle(w, i, &event, NULL);
         report_latency(w, i, true);
         n->timer_us = UINT64_MAX;
         core_timer_set(w, i);
@@ -781,7 +781,7 @@ static void must_keep_terms(struct core_world *w)
     if (!n->up)
         return;
     for (uint32_t k = 0; k < 100; k++)
-        if (raft_step(n->raft, &event, &n->update) == RAFT_OK)
+        if (raft_handle(n->raft, &event, &n->update) == RAFT_OK)
             w->coverage[CORE_FORGED_TERMS]++;
     MUST(n->update.term < last / 2, "one member uses up the terms");
 }

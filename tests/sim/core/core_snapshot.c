@@ -71,7 +71,7 @@ static void compact(struct core_world *w, uint32_t node)
     core_disk_start(w, node);
     struct raft_event event = { .type = RAFT_COMPACTED };
     event.compacted.last = last;
-    MUST(core_world_step(w, node, &event, NULL) == RAFT_OK,
+    MUST(core_world_handle(w, node, &event, NULL) == RAFT_OK,
          "%" PRIu64 " may not compact up to %" PRIu64, n->id, last);
 }
 
@@ -165,7 +165,7 @@ static void install(struct core_world *w, const struct core_transfer *t)
     event.installed.members = core_config_in(w, &t->entry);
     bool is_newer = t->index > n->update.commit;
     bool leads = n->update.role == RAFT_LEADER, term_came = t->entry.term <= n->update.term;
-    enum raft_status status = core_world_step(w, t->to, &event, &t->entry);
+    enum raft_status status = core_world_handle(w, t->to, &event, &t->entry);
     MUST((status == RAFT_OK) == (is_newer && !leads && term_came),
          "B51: %" PRIu64 " %s a snapshot of %" PRIu64, n->id,
          status == RAFT_OK ? "takes" : "refuses", t->index);

@@ -109,8 +109,8 @@ void core_check_old_copy(const struct core_world *w, const struct core_node *wit
                             .vote = { w->committed - 1, w->committed_at[w->committed - 1].term,
                                       .transfer = true } };
     copy = *witness->raft;
-    raft_step(&copy, &(struct raft_event){ .type = RAFT_RECV, .now = copy.now, .recv.msg = &msg },
-              &update);
+    raft_handle(&copy, &(struct raft_event){ .type = RAFT_RECV, .now = copy.now, .recv.msg = &msg },
+                &update);
     MUST(update.term == msg.term && update.vote == 0,
          "I27, rule 5: a witness votes for an old copy");
 }

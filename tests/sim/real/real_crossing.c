@@ -570,7 +570,8 @@ static void slow_down(uint32_t i)
 static void nearly_fill(uint32_t i)
 {
     const struct space_sample *sample = space_last_sample(w->node[i].node);
-    for (fill(i); sample->report.free_bytes < sample->step_bytes; space_sample_now(w->node[i].node))
+    for (fill(i); sample->report.free_bytes < sample->granule_bytes;
+         space_sample_now(w->node[i].node))
         w->node[i].disk->free_bytes += LARGE_BYTES / 10;
     w->node[i].disk->free_bytes += LARGE_BYTES / 4;
 }

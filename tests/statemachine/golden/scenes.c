@@ -155,7 +155,7 @@ static void choose_put(struct kv_op *op)
     }
 }
 
-static struct kv_op any_step(void)
+static struct kv_op any_operation(void)
 {
     struct kv_op op = { .type = PICK(KV_SET, KV_SET, KV_SET, KV_SET, KV_ADD, KV_DELETE, KV_GET,
                                      KV_GET) };
@@ -189,7 +189,7 @@ static struct blob *any_program(void)
     uint32_t n_if = one_in(2) ? below(3) : 0, n_then = 1 + below(3),
              n_else = n_if > 0 ? below(3) : 0;
     for (uint32_t i = 0; i < n_if + n_then + n_else; i++)
-        ops[i] = i < n_if ? any_guard() : any_step();
+        ops[i] = i < n_if ? any_guard() : any_operation();
     return n_if > 0 ? command_encode_txn(ops, n_if, n_then, n_else)
                     : command_encode_program(ops, n_then);
 }
@@ -608,7 +608,7 @@ static void invalid_commands(void)
 
 /* ---- queues, bounded counters and touches */
 
-static struct kv_op any_queue_step(void)
+static struct kv_op any_queue_operation(void)
 {
     struct kv_op op = { .type = PICK(KV_APPEND, KV_POP, KV_POP, KV_ADD) };
     op.scope = op.type == KV_ADD ? SCOPE_KEY : SCOPE_PREFIX;
@@ -633,7 +633,7 @@ static struct blob *any_queue_program(void)
 {
     uint32_t n_if = below(2), n = n_if + 1 + below(4);
     for (uint32_t i = n_if; i < n; i++)
-        ops[i] = one_in(3) ? any_step() : any_queue_step();
+        ops[i] = one_in(3) ? any_operation() : any_queue_operation();
     if (n_if > 0) {
         ops[0] = (struct kv_op){ .type = KV_GUARD, .aspect = PICK(ASPECT_NUMBER, ASPECT_COUNT) };
         choose_scope(&ops[0]);
@@ -667,7 +667,7 @@ static void searching_lists(void)
         list.match = slice_text(patterns[below(5)]);
         list.delimiter = slice_text(delimiters[below(4)]);
         list.number = PICK(1, 3, 1000);
-        ops[0] = any_step();
+        ops[0] = any_operation();
         ops[1] = list;
         run_command(command_encode_program(ops, 2));
     }

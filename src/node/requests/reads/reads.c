@@ -455,7 +455,7 @@ void reads_run(struct node *node)
         return;
     }
     struct raft_event event = { .type = RAFT_READ, .read.tag = round->tag };
-    if (core_step(node, &event, NULL) != RAFT_OK)
+    if (core_handle(node, &event, NULL) != RAFT_OK)
         requeue_round(node, round); /* The next event loop iteration retries the reads. */
 }
 

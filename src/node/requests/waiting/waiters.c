@@ -54,9 +54,9 @@ enum {
     IN_FLIGHT_BYTES_MAX = PROPOSALS_BYTES_MAX / 16,
 
     /* The following are estimates of processor time, in the units of node->work. */
-    WORK_SCAN = 16,   /* The cost of checking one waiter, without decoding its command. */
-    WORK_STEP = 256,  /* The cost of submitting or completing one request. */
-    WORK_PER_OP = 32, /* The cost of decoding and examining one operation of a command. */
+    WORK_SCAN = 16,     /* The cost of checking one waiter, without decoding its command. */
+    WORK_REQUEST = 256, /* The cost of submitting or completing one request. */
+    WORK_PER_OP = 32,   /* The cost of decoding and examining one operation of a command. */
     /* Copying n bytes costs n / BYTES_COPIED_PER_WORK units of processor time. */
     BYTES_COPIED_PER_WORK = 64,
     /* Comparing n bytes of keys costs n / BYTES_COMPARED_PER_WORK units of processor time. */
@@ -334,7 +334,7 @@ static void finish(struct waiter *waiter, enum err err)
  * reads.c. */
 static void fail(struct waiter *waiter, enum err err)
 {
-    node_spend(waiter->node, WORK_STEP);
+    node_spend(waiter->node, WORK_REQUEST);
     op_clear_result(waiter->op);
     waiter->op->outcome = OUTCOME_NOT_APPLIED;
     finish(waiter, err);
@@ -404,7 +404,7 @@ static void attempt(struct waiter *waiter)
         fail(waiter, ERR_OVERLOADED);
         return;
     }
-    node_spend(node, WORK_STEP + op->write.command->size / BYTES_COPIED_PER_WORK);
+    node_spend(node, WORK_REQUEST + op->write.command->size / BYTES_COPIED_PER_WORK);
     set_state(waiter, WAITER_ATTEMPTING);
     waiter->has_attempted = true;
     node->waiters->in_flight_bytes += waiter->charged_bytes;
@@ -511,7 +511,7 @@ static void refuse_forwarded(struct node *node, struct wait_queue *queue)
     while (queue->n_forwarded > 0) {
         struct waiter *previous = RB_PREV(place_tree, &queue->waiters, waiter);
         if (is_forwarded(waiter)) {
-            node_spend(node, WORK_STEP);
+            node_spend(node, WORK_REQUEST);
             turns_join(turns, queue->checksum, follower_of(waiter));
             op_set_write_result(waiter->op, &result);
             waiter->op->outcome = OUTCOME_NOT_APPLIED;
@@ -541,7 +541,7 @@ static void ask_for_turn(struct wait_queue *queue)
     attempt(waiter);
 }
 
-static void step_queue(struct node *node, struct wait_queue *queue)
+static void advance_queue(struct node *node, struct wait_queue *queue)
 {
     struct wait_monitor *monitor = &queue->monitor;
     struct waiter *first = RB_MIN(place_tree, &queue->waiters);
@@ -560,7 +560,7 @@ static void step_queue(struct node *node, struct wait_queue *queue)
                       (monitor->state == MONITOR_WATCHING && follower_awaits_reply);
     if (first != NULL && !needs_test && monitor->state == MONITOR_WATCHING)
         return;
-    node_spend(node, WORK_STEP + monitor->condition.query->size / BYTES_COPIED_PER_WORK);
+    node_spend(node, WORK_REQUEST + monitor->condition.query->size / BYTES_COPIED_PER_WORK);
     if (first == NULL) {
         queue_free(node->waiters, queue);
     } else if (needs_test) {
@@ -637,7 +637,8 @@ static bool decode(struct waiter *waiter, struct command *command)
     struct slice bytes = blob_slice(waiter->op->write.command);
     bool is_valid = command_decode(bytes, ops, command) == OK;
     uint64_t n_ops = is_valid ? command->n : 0;
-    node_spend(waiter->node, WORK_STEP + n_ops * WORK_PER_OP + bytes.size / BYTES_COPIED_PER_WORK);
+    node_spend(waiter->node,
+               WORK_REQUEST + n_ops * WORK_PER_OP + bytes.size / BYTES_COPIED_PER_WORK);
     return is_valid && n_ops <= CONDITION_OPS_MAX;
 }
 
@@ -780,7 +781,7 @@ static void end_holds(struct node *node)
 /* Admits one newly arrived write, ends the wait of one write that has timed out, and advances one
  * line in which something has changed.  Taking only one of each keeps any of the three from
  * starving the others.  Returns false if there was nothing to do. */
-static bool take_steps(struct node *node)
+static bool advance_queues(struct node *node)
 {
     struct waiters *all = node->waiters;
     struct waiter *arrived = TAILQ_FIRST(&all->arrived);
@@ -793,7 +794,7 @@ static bool take_steps(struct node *node)
     if (queue != NULL) {
         TAILQ_REMOVE(&all->due, queue, due_link);
         queue->is_due = false;
-        step_queue(node, queue);
+        advance_queue(node, queue);
     }
     return arrived != NULL || timed_out != NULL || queue != NULL;
 }
@@ -814,7 +815,7 @@ void waiters_run(struct node *node)
     scan(node);
     node->work += half;
     end_holds(node);
-    while (may_attempt(all) && node_spend(node, 1) && take_steps(node))
+    while (may_attempt(all) && node_spend(node, 1) && advance_queues(node))
         continue;
 }
 

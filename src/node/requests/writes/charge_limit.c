@@ -108,7 +108,7 @@ static struct leader_facts leader_facts(const struct node *node)
         .own = sample->report,
         .logged = logged,
         .configured_quota = node->config.quota,
-        .step_bytes = sample->step_bytes,
+        .granule_bytes = sample->granule_bytes,
         .history_bytes = statemachine_history_bytes(node->sm),
         .old_bytes = saturating_sub(stored_bytes(node), logged.data_bytes),
         .can_compact = statemachine_durable_swept(node->sm) < statemachine_revision(node->sm),

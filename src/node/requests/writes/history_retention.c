@@ -220,8 +220,8 @@ static uint64_t limit_for_witness_cluster(struct node *node, uint64_t history)
         *cap = 0;
     else if (*cap == 0)
         *cap = history;
-    bool has_grown_by_a_step = history - history / BATCH_DIVISOR > *cap;
-    return *cap > 0 && has_grown_by_a_step ? *cap : UINT64_MAX;
+    bool has_grown_by_a_batch = history - history / BATCH_DIVISOR > *cap;
+    return *cap > 0 && has_grown_by_a_batch ? *cap : UINT64_MAX;
 }
 
 static void compact(struct node *node, uint64_t now_ms)

@@ -255,10 +255,10 @@ static void classify_cost(struct op *op, const struct command *command)
  * does.  `has_waited` is true for a write that comes from the front of that queue. */
 static void admit(struct node *node, struct op *op, bool has_waited)
 {
-    static struct kv_op steps[PROGRAM_OPS_MAX];
+    static struct kv_op operations[PROGRAM_OPS_MAX];
     struct writes *w = node->writes;
     struct command command;
-    if (!command_decode_entry(blob_slice(op->write.command), steps, &command)) {
+    if (!command_decode_entry(blob_slice(op->write.command), operations, &command)) {
         /* No node could apply this command, so it must never enter the log. */
         done(node, op, ERR_BAD_REQUEST, OUTCOME_NOT_APPLIED);
         return;
@@ -377,7 +377,7 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
     raft_index index = raft_last_index(node->raft) + 1;
     struct raft_event event = { .type = RAFT_PROPOSE, .propose = { kinds, n } };
     bool fits = space_reserve_for_log(node, size);
-    if (!fits || core_step(node, &event, &(struct source){ .ops = &batch }) != RAFT_OK) {
+    if (!fits || core_handle(node, &event, &(struct source){ .ops = &batch }) != RAFT_OK) {
         /* Put the batch back at the front of its queue, for a later iteration. */
         TAILQ_CONCAT(&batch, from, link);
         TAILQ_CONCAT(from, &batch, link);
@@ -867,7 +867,7 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
     struct raft_event event = { .type = RAFT_LEARN_COMMIT,
                                 .committed = frame->forward_reply.committed };
     if (from == node->leader && event.committed.index > node->commit)
-        core_step(node, &event, NULL);
+        core_handle(node, &event, NULL);
 }
 
 /* ---- a change of leader */

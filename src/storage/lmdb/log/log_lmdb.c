@@ -143,7 +143,7 @@ static void copy_row(void *arg, struct slice key, struct slice value)
     if (out != NULL)
         slice_copy(out, value);
     load->pending_bytes += value.size;
-    bulk_load_step(load);
+    bulk_load_commit_if_due(load);
 }
 
 static enum err copy_log(MDB_env *env, const char *path, uint64_t used_bytes)

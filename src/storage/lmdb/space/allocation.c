@@ -28,15 +28,16 @@
 #include <unistd.h>
 
 enum {
-    SMALL_STEP_PAGES = 32,
+    SMALL_INCREMENT_PAGES = 32,
     /* After the file system has refused to allocate blocks, the node assumes for this long that the
      * disk has no free space. */
     REFUSED_MS = 1000,
 };
 
-uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env)
+uint64_t allocation_increment_bytes(const struct allocation *allocation, MDB_env *env)
 {
-    return allocation->is_witness ? SMALL_STEP_PAGES * lmdb_page_bytes(env) : DATA_FILE_STEP_BYTES;
+    return allocation->is_witness ? SMALL_INCREMENT_PAGES * lmdb_page_bytes(env)
+                                  : DATA_FILE_INCREMENT_BYTES;
 }
 
 /* ---- choosing the strategy */
@@ -47,8 +48,8 @@ static void switch_to_copy_on_write(struct allocation *allocation, MDB_env *env)
     if (!allocation->copies_on_write && !files_exist(path, BALLAST_FILE))
         log_info("the file system copies on write; keeping spare blocks in a ballast file",
                  "path=%s/" BALLAST_FILE, path);
-    copy_on_write_start(&allocation->copy_on_write, env, allocation_step_bytes(allocation, env),
-                        allocation->is_witness);
+    copy_on_write_start(&allocation->copy_on_write, env,
+                        allocation_increment_bytes(allocation, env), allocation->is_witness);
     /* Set the flag last.  Once it is set, the event loop may measure the ballast file, so that file
      * must be ready. */
     allocation->copies_on_write = true;
@@ -81,12 +82,12 @@ void allocation_start(struct allocation *allocation, MDB_env *env)
         switch_to_copy_on_write(allocation, env);
     switch_if_meta_pages_are_copied(allocation, env);
     if (!allocation->copies_on_write)
-        in_place_start(&allocation->in_place, env, allocation_step_bytes(allocation, env));
+        in_place_start(&allocation->in_place, env, allocation_increment_bytes(allocation, env));
 }
 
 void allocation_release_ballast(struct allocation *allocation, MDB_env *env)
 {
-    ballast_shrink(lmdb_path(env), 0, allocation_step_bytes(allocation, env));
+    ballast_shrink(lmdb_path(env), 0, allocation_increment_bytes(allocation, env));
 }
 
 /* ---- commits */
@@ -105,16 +106,16 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
 {
     bytes = MIN(bytes, lmdb_map_bytes(env));
     if (bytes > writable_bytes(allocation, env))
-        in_place_grow(&allocation->in_place, env, allocation_step_bytes(allocation, env), bytes,
-                      disk_left_bytes);
+        in_place_grow(&allocation->in_place, env, allocation_increment_bytes(allocation, env),
+                      bytes, disk_left_bytes);
     return writable_bytes(allocation, env);
 }
 
 int allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint64_t bytes)
 {
     struct data_file file = data_file_of(env);
-    uint64_t step = allocation_step_bytes(allocation, env);
-    uint64_t length = MIN(roundup(bytes, step), writable_bytes(allocation, env));
+    uint64_t increment = allocation_increment_bytes(allocation, env);
+    uint64_t length = MIN(roundup(bytes, increment), writable_bytes(allocation, env));
     if (length <= file.length || ftruncate(file.fd, (off_t)length) == 0)
         return 0;
     return file.length >= bytes ? 0 : errno;
@@ -181,7 +182,7 @@ void allocation_request(struct allocation *allocation, uint64_t bytes)
  * if the file system refuses. */
 static bool serve_request(struct allocation *allocation, MDB_env *env, uint64_t bytes)
 {
-    uint64_t end_reserve = allocation_step_bytes(allocation, env);
+    uint64_t end_reserve = allocation_increment_bytes(allocation, env);
     if (allocation->copies_on_write)
         return copy_on_write_grow(&allocation->copy_on_write, env,
                                   allocation->requested_spare_bytes + end_reserve);
@@ -230,7 +231,7 @@ static uint64_t largest_snapshot(uint64_t free_bytes, uint64_t map_bytes, uint64
     uint64_t instead_of_state =
         saturating_sub(MIN(free_bytes, INT64_MAX) + removed_bytes, left_bytes);
     uint64_t next_to_state = saturating_sub(free_bytes, SNAPSHOT_NEXT_TO_STATE_LEAVES_BYTES);
-    uint64_t in_map = saturating_sub(map_bytes, DATA_FILE_STEP_BYTES);
+    uint64_t in_map = saturating_sub(map_bytes, DATA_FILE_INCREMENT_BYTES);
     return MIN(in_map, MAX(next_to_state, instead_of_state));
 }
 
@@ -259,7 +260,7 @@ void allocation_measure(struct allocation *allocation, MDB_env *env, uint64_t us
     uint64_t ballast = copies_on_write ? allocation->copy_on_write.spare_bytes : 0;
     uint64_t held = copies_on_write ? used_bytes + ballast : allocation->in_place.allocated_end;
     uint64_t map = lmdb_map_bytes(env);
-    uint64_t end_reserve = allocation_step_bytes(allocation, env);
+    uint64_t end_reserve = allocation_increment_bytes(allocation, env);
     struct data_file file = data_file_of(env);
     struct disk_size disk = disk_size_of(file.fd);
     enum shortage shortage = shortage_of(*alloc_errno(allocation), NULL);

@@ -12,8 +12,8 @@
  *     | pages in use |  +  | ballast                            | end  |
  *     |<------------- store_space.allocated_bytes ------------->|
  *
- * The *end reserve* is one step of growth that the store does not report to the node.  It is kept
- * for LMDB's list of free pages, and for transactions that free space. */
+ * The *end reserve* is one increment of growth that the store does not report to the node.  It is
+ * kept for LMDB's list of free pages, and for transactions that free space. */
 #ifndef STORAGE_LMDB_SPACE_ALLOCATION_H
 #define STORAGE_LMDB_SPACE_ALLOCATION_H
 
@@ -28,7 +28,7 @@
 #include <stdint.h>
 
 struct allocation {
-    /* True on a witness.  Its files grow in smaller steps: 32 pages (128 KiB with 4 KiB pages)
+    /* True on a witness.  Its files grow in smaller increments: 32 pages (128 KiB with 4 KiB pages)
      * instead of 1 MiB. */
     bool is_witness;
 
@@ -66,10 +66,10 @@ void allocation_release_ballast(struct allocation *allocation, MDB_env *env);
 
 /* Returns how many bytes the data file grows by at a time: 1 MiB, or less on a witness.
  *
- * One such step is kept in reserve for deletes, and is never reported as available space.  LMDB
+ * One such increment is kept in reserve for deletes, and is never reported as available space. LMDB
  * needs new pages even to delete rows, so without that reserve a full store could never free
  * space. */
-uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env);
+uint64_t allocation_increment_bytes(const struct allocation *allocation, MDB_env *env);
 
 /* Tries to allocate disk blocks for the first `bytes` of the data file, leaving at least
  * `disk_left_bytes` free on the disk.  Returns the offset up to which LMDB may now write, which can
@@ -80,7 +80,7 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
 /* Makes the file at least `bytes` long.  `bytes` must not exceed the offset that allocation_grow
  * has returned.  Returns 0 or an errno.
  *
- * The file grows in large steps, because every change of its length slows down the next
+ * The file grows in large increments, because every change of its length slows down the next
  * fdatasync. */
 int allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint64_t bytes);
 

@@ -77,7 +77,7 @@ static uint64_t assumed_free_bytes(uint64_t reported_bytes)
  * space at that point would end the process, so the margin is generous: normally 512 KiB. */
 static uint64_t meta_page_margin(const struct copy_on_write *blocks)
 {
-    return blocks->step_bytes / 2;
+    return blocks->increment_bytes / 2;
 }
 
 /* ---- the ballast */
@@ -87,10 +87,10 @@ static void publish_ballast(struct copy_on_write *blocks, MDB_env *env)
     blocks->spare_bytes = MIN(ballast_bytes(lmdb_path(env)), blocks->target_bytes);
 }
 
-/* Shrinks the ballast in steps of `step_bytes`, until its size is at most `bytes`. */
+/* Shrinks the ballast in increments of `increment_bytes`, until its size is at most `bytes`. */
 static void shrink_ballast(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes)
 {
-    blocks->unsynced_bytes += ballast_shrink(lmdb_path(env), bytes, blocks->step_bytes);
+    blocks->unsynced_bytes += ballast_shrink(lmdb_path(env), bytes, blocks->increment_bytes);
 }
 
 /* Frees up to `piece_bytes` of disk space by truncating the ballast.  Returns the number of bytes
@@ -102,8 +102,8 @@ static uint64_t release_ballast_piece(const char *path, uint64_t piece_bytes)
     return ballast_shrink(path, last_piece_offset, piece_bytes);
 }
 
-/* Grows the ballast to `target_bytes`, in pieces of `step_bytes`.  Leaves at least `step_bytes` of
- * the disk free for upcoming writes.  Returns 0 or an errno.
+/* Grows the ballast to `target_bytes`, in pieces of `increment_bytes`.  Leaves at least
+ * `increment_bytes` of the disk free for upcoming writes.  Returns 0 or an errno.
  *
  * The disk may have a quota that disk_size_of cannot see.  The ballast then grows until an
  * allocation fails with EDQUOT, which leaves no space for writes.  So after EDQUOT this function
@@ -111,7 +111,7 @@ static uint64_t release_ballast_piece(const char *path, uint64_t piece_bytes)
 static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
 {
     const char *path = lmdb_path(env);
-    uint64_t step = blocks->step_bytes;
+    uint64_t increment = blocks->increment_bytes;
     if (ballast_bytes(path) >= blocks->target_bytes)
         return 0;
     if (clock_monotonic_ms() < blocks->regrow_after_ms)
@@ -119,15 +119,15 @@ static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
     int code = ballast_create(path);
     uint64_t free_bytes = available_bytes(env);
     while (code == 0 && ballast_bytes(path) < blocks->target_bytes) {
-        bool leaves_a_step = saturating_sub(free_bytes, step) >= step;
-        code = leaves_a_step ? ballast_grow(path, step) : ENOSPC;
+        bool leaves_a_increment = saturating_sub(free_bytes, increment) >= increment;
+        code = leaves_a_increment ? ballast_grow(path, increment) : ENOSPC;
         if (code == 0) {
-            blocks->unsynced_bytes += step;
-            free_bytes -= step;
+            blocks->unsynced_bytes += increment;
+            free_bytes -= increment;
         }
     }
     if (code == EDQUOT) {
-        blocks->unsynced_bytes += release_ballast_piece(path, step);
+        blocks->unsynced_bytes += release_ballast_piece(path, increment);
         blocks->regrow_after_ms = clock_monotonic_ms() + RETRY_MS;
     }
     note_alloc_errno(blocks, code);
@@ -135,11 +135,11 @@ static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
 }
 
 /* Shrinks or grows the ballast to `blocks->target_bytes`, rounded up to a multiple of
- * `step_bytes`. */
+ * `increment_bytes`. */
 static void resize_ballast(struct copy_on_write *blocks, MDB_env *env)
 {
     blocks->target_bytes = MAX(blocks->target_bytes, blocks->min_bytes);
-    shrink_ballast(blocks, env, roundup(blocks->target_bytes, blocks->step_bytes));
+    shrink_ballast(blocks, env, roundup(blocks->target_bytes, blocks->increment_bytes));
     int code = grow_ballast(blocks, env);
     if (code == EIO || code == EROFS)
         panic(EXIT_STATUS_IO, "cannot write %s/" BALLAST_FILE ": %s", lmdb_path(env),
@@ -172,7 +172,7 @@ static bool is_worth_returning(MDB_env *env, uint64_t bytes)
     enum { AMPLE_DISK_DIVISOR = 4, FULL_DISK_DIVISOR = 16 };
     uint64_t free_bytes = assumed_free_bytes(available_bytes(env));
     uint64_t on_ample_disk = saturating_sub(free_bytes, DISK_RESERVE_BYTES) / AMPLE_DISK_DIVISOR;
-    uint64_t on_full_disk = MIN(free_bytes / FULL_DISK_DIVISOR, DATA_FILE_STEP_BYTES);
+    uint64_t on_full_disk = MIN(free_bytes / FULL_DISK_DIVISOR, DATA_FILE_INCREMENT_BYTES);
     uint64_t threshold = MAX(on_ample_disk, on_full_disk);
     return bytes > threshold;
 }
@@ -195,7 +195,7 @@ bool copy_on_write_wants_free_pages(const struct copy_on_write *blocks, MDB_env 
 
 /* ---- allocating */
 
-void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t step_bytes,
+void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t increment_bytes,
                          bool is_witness)
 {
     struct data_file file = data_file_of(env);
@@ -203,8 +203,9 @@ void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t st
     uint64_t beyond_length = saturating_sub(file.block_bytes, file.length);
     files_free_beyond_length(file.fd);
     ballast_empty_if_sparse(path);
-    blocks->step_bytes = step_bytes;
-    blocks->min_bytes = step_bytes + (is_witness ? step_bytes : BALLAST_FOR_DELETES_BYTES);
+    blocks->increment_bytes = increment_bytes;
+    blocks->min_bytes =
+        increment_bytes + (is_witness ? increment_bytes : BALLAST_FOR_DELETES_BYTES);
     blocks->target_bytes = ballast_bytes(path) + beyond_length;
     blocks->regrow_after_ms = 0;
     /* We do not know yet how many of the data file's blocks belong to free pages.  Assume that all
@@ -286,8 +287,8 @@ void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_
     return_free_pages_if_due(blocks, env);
 
     /* This code runs for both the log store and the state store, which share the disk.  So on top
-     * of DISK_RESERVE_BYTES, each leaves DATA_FILE_STEP_BYTES free for the other to grow. */
-    uint64_t wanted_free_bytes = DISK_RESERVE_BYTES + DATA_FILE_STEP_BYTES;
+     * of DISK_RESERVE_BYTES, each leaves DATA_FILE_INCREMENT_BYTES free for the other to grow. */
+    uint64_t wanted_free_bytes = DISK_RESERVE_BYTES + DATA_FILE_INCREMENT_BYTES;
     uint64_t free_bytes = assumed_free_bytes(disk_free_bytes(env));
     uint64_t deficit = saturating_sub(wanted_free_bytes, free_bytes);
     /* Cover the deficit by shrinking the ballast.  But cover only the part that this commit has
@@ -311,7 +312,7 @@ bool copy_on_write_wait_for_lock_page(const char *file)
     int code = ballast_create(path);
     if (code != 0 && !lmdb_is_disk_full(code))
         return false;
-    if (release_ballast_piece(path, DATA_FILE_STEP_BYTES) > 0)
+    if (release_ballast_piece(path, DATA_FILE_INCREMENT_BYTES) > 0)
         return true;
     if (clock_monotonic_ms() >= log_from_ms) {
         log_from_ms = clock_monotonic_ms() + LOG_AGAIN_MS;

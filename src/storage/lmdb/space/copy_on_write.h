@@ -23,7 +23,7 @@
 
 struct copy_on_write {
     /* The ballast grows and shrinks in pieces of this size. */
-    uint64_t step_bytes;
+    uint64_t increment_bytes;
     /* The minimum size of the ballast file.  It reserves enough space to store a vote and to apply
      * deletes on a full disk. */
     uint64_t min_bytes;
@@ -52,10 +52,10 @@ struct copy_on_write {
 /* Starts reserving disk space in the ballast, which is created if missing.  Space that was
  * preallocated beyond the end of the data file is moved to the ballast.
  *
- * `step_bytes` is the amount by which the ballast grows or shrinks at a time.  The ballast includes
- * space for deleting keys, because even a delete writes new pages.  A witness does not need that
- * space. */
-void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t step_bytes,
+ * `increment_bytes` is the amount by which the ballast grows or shrinks at a time.  The ballast
+ * includes space for deleting keys, because even a delete writes new pages.  A witness does not
+ * need that space. */
+void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t increment_bytes,
                          bool is_witness);
 
 /* Tries to grow the ballast to `bytes`.  Returns false if the disk lacks the space. */

@@ -6,8 +6,9 @@
 #include <lmdb.h>
 #include <stdint.h>
 
-/* Disk blocks are allocated and released in steps of this size.  A witness uses smaller steps. */
-enum { DATA_FILE_STEP_BYTES = 1024 * 1024 };
+/* Disk blocks are allocated and released in increments of this size.  A witness uses smaller
+ * increments. */
+enum { DATA_FILE_INCREMENT_BYTES = 1024 * 1024 };
 
 struct data_file {
     int fd; /* The descriptor belongs to LMDB, and must not be closed. */

@@ -27,15 +27,15 @@ static int allocate_piece(int fd, uint64_t from, uint64_t to)
     return lmdb_is_disk_full(errno) ? errno : 0;
 }
 
-/* Like allocate_piece, but with one fallocate call for each DATA_FILE_STEP_BYTES.  Advances `*at`
- * past each piece that succeeds, also if a later one fails.
+/* Like allocate_piece, but with one fallocate call for each DATA_FILE_INCREMENT_BYTES.  Advances
+ * `*at` past each piece that succeeds, also if a later one fails.
  *
  * Every store begins with this module, also on btrfs, which frees the blocks of one call only as a
  * whole.  After a single large call, one page in use would keep all of those blocks allocated. */
 static int allocate(int fd, uint64_t *at, uint64_t to)
 {
     while (*at < to) {
-        uint64_t piece_end = MIN(*at + DATA_FILE_STEP_BYTES, to);
+        uint64_t piece_end = MIN(*at + DATA_FILE_INCREMENT_BYTES, to);
         int code = allocate_piece(fd, *at, piece_end);
         if (code != 0)
             return code;
@@ -44,13 +44,13 @@ static int allocate(int fd, uint64_t *at, uint64_t to)
     return 0;
 }
 
-void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t step_bytes)
+void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t increment_bytes)
 {
     struct data_file file = data_file_of(env);
     /* Work out how many bytes are already allocated for the file's data.  `block_bytes` is slightly
      * too high, because it includes the file system's metadata for the file.  We always allocate
-     * multiples of `step_bytes`, so rounding down to such a multiple removes the metadata. */
-    uint64_t allocated = MAX(file.length, file.block_bytes / step_bytes * step_bytes);
+     * multiples of `increment_bytes`, so rounding down to such a multiple removes the metadata. */
+    uint64_t allocated = MAX(file.length, file.block_bytes / increment_bytes * increment_bytes);
     /* If the data file was created by copying, it may be sparse.  This allocation fills the
      * holes. */
     blocks->alloc_errno = allocate(file.fd, &(uint64_t){ 0 }, allocated);
@@ -64,11 +64,11 @@ void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t step_bytes)
     blocks->allocated_end = allocated;
 }
 
-void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t step_bytes, uint64_t bytes,
+void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t increment_bytes, uint64_t bytes,
                    uint64_t disk_left_bytes)
 {
     struct data_file file = data_file_of(env);
-    uint64_t end = roundup(MAX(bytes, file.length), step_bytes);
+    uint64_t end = roundup(MAX(bytes, file.length), increment_bytes);
     /* Check the free space before calling fallocate.  An allocation that fails keeps the blocks
      * that it has already obtained, and so leaves the disk full. */
     uint64_t new_bytes = saturating_sub(end, file.block_bytes);
@@ -92,8 +92,8 @@ bool in_place_is_ineffective(const struct in_place *blocks, MDB_env *env)
 
 int in_place_prepare(int fd, uint64_t bytes)
 {
-    uint64_t step = DATA_FILE_STEP_BYTES;
-    uint64_t end = roundup(bytes, step) + step;
+    uint64_t increment = DATA_FILE_INCREMENT_BYTES;
+    uint64_t end = roundup(bytes, increment) + increment;
     struct stat file;
     if (fstat(fd, &file) != 0)
         return errno;

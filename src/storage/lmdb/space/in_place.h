@@ -22,20 +22,20 @@ struct in_place {
 
 /* Sets `blocks->allocated_end` for a newly opened file.  If the file has holes, allocates blocks
  * for them, provided that the disk has space. */
-void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t step_bytes);
+void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t increment_bytes);
 
 /* Allocates the file's disk blocks up to the offset `bytes`, rounded up to a multiple of
- * `step_bytes`.  If that would leave less than `disk_left_bytes` free on the disk, it allocates
- * nothing and sets `blocks->alloc_errno` to ENOSPC. */
-void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t step_bytes, uint64_t bytes,
+ * `increment_bytes`.  If that would leave less than `disk_left_bytes` free on the disk, it
+ * allocates nothing and sets `blocks->alloc_errno` to ENOSPC. */
+void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t increment_bytes, uint64_t bytes,
                    uint64_t disk_left_bytes);
 
 /* Returns true if fallocate has reported success without giving the file any blocks, as on ZFS.  On
  * such a file system, preallocating the data file cannot reserve space. */
 bool in_place_is_ineffective(const struct in_place *blocks, MDB_env *env);
 
-/* Allocates `bytes` of disk space, plus a margin of DATA_FILE_STEP_BYTES, for the new file `fd`
- * that will replace a store's file.  Returns 0 or an errno. */
+/* Allocates `bytes` of disk space, plus a margin of DATA_FILE_INCREMENT_BYTES, for the new file
+ * `fd` that will replace a store's file.  Returns 0 or an errno. */
 int in_place_prepare(int fd, uint64_t bytes);
 
 #endif

@@ -535,7 +535,7 @@ int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backwa
     return move_to_value(cursor, &at, backward);
 }
 
-int table_cursor_step(struct table_cursor *cursor, bool backward)
+int table_cursor_move(struct table_cursor *cursor, bool backward)
 {
     struct position at;
     move(cursor, &at, backward ? MDB_PREV : MDB_NEXT);
@@ -546,14 +546,14 @@ int table_cursor_step(struct table_cursor *cursor, bool backward)
     return 0;
 }
 
-int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint64_t *steps)
+int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint64_t *n_rows)
 {
     struct slice last = { 0 };
     MDB_txn *txn = mdb_cursor_txn(cursor->table);
     uint32_t n =
         cursor->depth == 0 ? page_count_rest(txn, cursor->key.data, KEY_FRAGMENT_SIZE, &last) : 0;
-    bool skips = n > 0 && n <= *steps && (bound.size == 0 || slice_compare(last, bound) < 0);
-    *steps = skips ? n : 0;
+    bool skips = n > 0 && n <= *n_rows && (bound.size == 0 || slice_compare(last, bound) < 0);
+    *n_rows = skips ? n : 0;
     if (!skips)
         return 0;
     int code = table_cursor_seek(cursor, last, false);

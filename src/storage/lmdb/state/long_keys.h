@@ -53,11 +53,11 @@ void table_delete(struct lmdb_txn *txn, const MDB_dbi *dbis, enum state_table ta
 /* ---- Cursors, for read transactions only */
 
 struct table_cursor {
-    /* The current key, and its value with the checksum.  Both are valid after a seek or a step has
+    /* The current key, and its value with the checksum.  Both are valid after a seek or a move has
      * returned 0. */
     struct slice key, stored;
     /* The cursor copies a large value into one heap buffer.  The caller may still use the previous
-     * row after a step, so the cursor keeps the last two buffers, newest first.  Each may be
+     * row after a move, so the cursor keeps the last two buffers, newest first.  Each may be
      * NULL. */
     struct blob *copies[2];
     /* Optional: a reader for the parts of large values.  table_cursor_open sets this field to NULL,
@@ -90,22 +90,22 @@ int table_cursor_open(struct table_cursor *cursor, MDB_txn *txn, MDB_dbi table,
 void table_cursor_close(struct table_cursor *cursor);
 /* table_cursor_seek moves to the first key >= `key`, or with `backward` to the last key <= `key`.
  * If `key` is empty, it moves to the table's first key, or with `backward` to its last key.
- * table_cursor_step moves to the next or previous key.  After either function has failed, the next
+ * table_cursor_move moves to the next or previous key.  After either function has failed, the next
  * call must be a seek. */
 int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backward);
-int table_cursor_step(struct table_cursor *cursor, bool backward);
+int table_cursor_move(struct table_cursor *cursor, bool backward);
 /* Replaces `cursor->stored`, the id of a large value, with the value itself, which it joins from
  * the pieces in the database `parts`.  Call this only if parts_is_id(cursor->stored) is true. */
 void table_cursor_join(struct table_cursor *cursor);
 /* Speeds up counting keys by moving the cursor to the last row of the current LMDB page.  On entry,
- * *steps is the most rows that may be skipped.  On return, it is the number skipped.  Returns 0 or
+ * *n_rows is the most rows that may be skipped.  On return, it is the number skipped.  Returns 0 or
  * LMDB's error code.
  *
  * The cursor stays where it is if:
- *   - the page's last row is more than *steps rows ahead;
+ *   - the page's last row is more than *n_rows rows ahead;
  *   - that row's key is at or above `bound` (an empty `bound` means no limit); or
  *   - the move would pass a long key. */
-int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint64_t *steps);
+int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint64_t *n_rows);
 
 /* ---- Verifying the rows of a file that cannot be trusted */
 

@@ -450,7 +450,7 @@ static enum err check_absent(struct state_lmdb *state, enum state_table table, s
     code = table_cursor_seek(&cursor, key, false);
     enum err err = code == 0 ? check_neighbour(state, table, &cursor, key, 1) : OK;
     if (code == 0)
-        code = table_cursor_step(&cursor, true);
+        code = table_cursor_move(&cursor, true);
     else if (code == MDB_NOTFOUND)
         code = table_cursor_seek(&cursor, slice_of(NULL, 0), true);
     if (err == OK && code == 0)
@@ -561,47 +561,47 @@ static void look_ahead(struct state_cursor *cursor)
         readahead_scan(&cursor->scan, state->env, state->txn, cursor->table, cursor->at.key);
 }
 
-static enum err state_step(struct state_cursor *cursor, bool backward, struct slice *found_key,
+static enum err state_move(struct state_cursor *cursor, bool backward, struct slice *found_key,
                            struct slice *value)
 {
     if (!cursor->positioned)
         return ERR_NOT_FOUND;
-    int code = table_cursor_step(&cursor->at, backward);
+    int code = table_cursor_move(&cursor->at, backward);
     if (code == 0 && !backward)
         look_ahead(cursor);
     return finish(cursor, code, found_key, value);
 }
 
-/* Implements state_store_ops.skip: moves the cursor forward by up to *steps rows, staying below the
- * key `bound`.  Sets *steps to the number of rows skipped.
+/* Implements state_store_ops.skip: moves the cursor forward by up to *n_rows rows, staying below
+ * the key `bound`.  Sets *n_rows to the number of rows skipped.
  *
  * The caller budgets only a little time for each row, so the function stops early in two cases:
  *   - Reading a row had to wait for the disk.
  *   - A key is longer than KEY_FRAGMENT_SIZE.  Such a key takes several LMDB rows. */
-static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint64_t *steps,
+static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint64_t *n_rows,
                            struct slice *found_key)
 {
     struct state_lmdb *state = cursor->store;
     struct table_cursor *at = &cursor->at;
     struct slice key = at->key, stored = at->stored, unused;
-    uint64_t most = key.size > KEY_FRAGMENT_SIZE ? 0 : *steps;
+    uint64_t most = key.size > KEY_FRAGMENT_SIZE ? 0 : *n_rows;
     uint64_t waited_us = 0;
     bool has_overshot = false;
     int code = 0;
     ASSERT(cursor->positioned);
-    for (*steps = 0; *steps < most && waited_us == 0; ++*steps) {
-        code = table_cursor_step(at, false);
+    for (*n_rows = 0; *n_rows < most && waited_us == 0; ++*n_rows) {
+        code = table_cursor_move(at, false);
         has_overshot = code != 0 || at->key.size > KEY_FRAGMENT_SIZE ||
                        (bound.size > 0 && slice_compare(at->key, bound) >= 0);
         if (has_overshot)
             break;
         bool is_new_page = (uintptr_t)at->key.data / PAGE_BYTES != (uintptr_t)key.data / PAGE_BYTES;
         if (is_new_page) {
-            uint64_t skipped = most - *steps - 1;
+            uint64_t skipped = most - *n_rows - 1;
             code = table_cursor_skip_page(at, bound, &skipped);
             if (code != 0)
                 break;
-            *steps += skipped;
+            *n_rows += skipped;
             look_ahead(cursor);
         }
         key = at->key;
@@ -609,13 +609,13 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
         waited_us = page_waits_note(key.data);
     }
     state->base.waited_us += waited_us;
-    bool verifies = *steps > 0 && !parts_is_id(stored);
+    bool verifies = *n_rows > 0 && !parts_is_id(stored);
     enum err err = verifies ? load(state, cursor->table, key, stored, NULL, &unused) : OK;
-    /* The cursor must end on `key`, the last row counted in *steps.  The loop above may have
+    /* The cursor must end on `key`, the last row counted in *n_rows.  The loop above may have
      * overshot: step back if it stopped on the next row, or seek to `key` if it ran off the end of
      * the table. */
     if (err == OK && has_overshot && (code == 0 || code == MDB_NOTFOUND))
-        code = code == 0 ? table_cursor_step(at, true) : table_cursor_seek(at, key, false);
+        code = code == 0 ? table_cursor_move(at, true) : table_cursor_seek(at, key, false);
     if (code == MDB_NOTFOUND || (code == 0 && !slice_equal(at->key, key)))
         code = MDB_CORRUPTED;
     cursor->positioned = err == OK && code == 0;
@@ -676,7 +676,7 @@ static const struct state_store_ops ops = {
     .cursor_open = state_cursor_open,
     .cursor_close = state_cursor_close,
     .seek = state_seek,
-    .step = state_step,
+    .move = state_move,
     .skip = state_skip,
     .install = state_install,
     .allocate = state_allocate,
@@ -719,10 +719,10 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
 
 /* ---- Views: read-only stores that read in a transaction which the caller provides */
 
-static enum err view_step(struct state_cursor *cursor, bool backward, struct slice *found_key,
+static enum err view_move(struct state_cursor *cursor, bool backward, struct slice *found_key,
                           struct slice *value)
 {
-    return is_cancelled() ? ERR_SHUTTING_DOWN : state_step(cursor, backward, found_key, value);
+    return is_cancelled() ? ERR_SHUTTING_DOWN : state_move(cursor, backward, found_key, value);
 }
 
 static void view_close(struct state_store *store)
@@ -745,7 +745,7 @@ struct state_store *state_lmdb_view_new(struct state_env *env)
         .cursor_open = state_cursor_open,
         .cursor_close = state_cursor_close,
         .seek = state_seek,
-        .step = view_step,
+        .move = view_move,
         .close = view_close,
     };
     struct state_lmdb *state = memory_new(sizeof *state);

@@ -1,6 +1,6 @@
-/* verify_steps.h - the steps of the verifier (verify.c) that only src/storage calls. */
-#ifndef STORAGE_SNAPSHOT_VERIFY_STEPS_H
-#define STORAGE_SNAPSHOT_VERIFY_STEPS_H
+/* verify_private.h - the parts of the verifier (verify.c) that only src/storage calls. */
+#ifndef STORAGE_SNAPSHOT_VERIFY_PRIVATE_H
+#define STORAGE_SNAPSHOT_VERIFY_PRIVATE_H
 
 #include <base/err.h>
 #include <storage/lmdb/lmdb_env.h>
