@@ -32,6 +32,7 @@
 #include <statemachine/statemachine_private.h>
 #include <statemachine/statemachine_reads.h>
 #include <statemachine/txn/program.h>
+#include <statemachine/txn/program_state.h>
 #include <wire/command/command.h>
 #include <wire/command/command_header.h>
 #include <wire/command/command_idempotency.h>

@@ -6,7 +6,7 @@
 #include <statemachine/mvcc/versions.h>
 #include <statemachine/mvcc/work.h>
 #include <statemachine/statemachine_private.h>
-#include <statemachine/txn/program.h>
+#include <statemachine/txn/program_state.h>
 #include <wire/command/command_program.h>
 #include <wire/kv.h>
 

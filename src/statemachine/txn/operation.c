@@ -8,10 +8,8 @@
 #include <statemachine/charges.h>
 #include <statemachine/lease/lease_store.h>
 #include <statemachine/mvcc/ranges.h>
-#include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/versions.h>
 #include <statemachine/mvcc/work.h>
-#include <statemachine/txn/program.h>
 
 enum err operation_read_value(const struct operation_context *ctx, struct slice key,
                               struct version *version)

@@ -22,8 +22,10 @@
 #include <base/pattern.h>
 #include <base/slice.h>
 #include <statemachine/mvcc/read_costs.h>
+#include <statemachine/statemachine_private.h>
 #include <statemachine/statemachine_reads.h>
 #include <statemachine/txn/program_state.h>
+#include <wire/command/command.h>
 #include <wire/command/command_program.h>
 #include <wire/command/command_result.h>
 #include <wire/kv.h>

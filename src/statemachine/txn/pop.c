@@ -14,7 +14,7 @@
 #include <statemachine/statemachine_reads.h>
 #include <statemachine/txn/delete.h>
 #include <statemachine/txn/get.h>
-#include <statemachine/txn/program.h>
+#include <statemachine/txn/program_state.h>
 #include <statemachine/txn/put.h>
 #include <wire/command/command_program.h>
 #include <wire/kv.h>

@@ -12,16 +12,22 @@
 #include <statemachine/txn/program.h>
 
 #include <base/blob.h>
+#include <base/limits.h>
+#include <base/slice.h>
 #include <statemachine/lease/lease_store.h>
 #include <statemachine/mvcc/mvcc.h>
 #include <statemachine/mvcc/read_costs.h>
+#include <statemachine/mvcc/rows.h>
 #include <statemachine/mvcc/updates.h>
 #include <statemachine/mvcc/versions.h>
+#include <statemachine/statemachine_reads.h>
 #include <statemachine/txn/delete.h>
 #include <statemachine/txn/dispatch.h>
 #include <statemachine/txn/operation.h>
 #include <statemachine/txn/revert.h>
 #include <wire/command/command_program.h>
+#include <wire/kv.h>
+#include <wire/log_record.h>
 
 #include <stdlib.h>
 

@@ -10,17 +10,10 @@
 #define STATEMACHINE_TXN_PROGRAM_H
 
 #include <base/err.h>
-#include <base/limits.h>
-#include <base/slice.h>
-#include <statemachine/mvcc/claim_cache.h>
-#include <statemachine/mvcc/rows.h>
 #include <statemachine/statemachine_private.h>
-#include <statemachine/statemachine_reads.h>
 #include <statemachine/txn/program_state.h>
 #include <wire/command/command.h>
 #include <wire/command/command_result.h>
-#include <wire/kv.h>
-#include <wire/log_record.h>
 
 /* Begins or continues executing a transaction (COMMAND_PROGRAM), or the deletion of a lease's keys
  * (COMMAND_END_LEASE).  Returns early if the time budget `*work` is spent.  The caller must have

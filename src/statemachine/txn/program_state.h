@@ -5,14 +5,11 @@
 #ifndef STATEMACHINE_TXN_PROGRAM_STATE_H
 #define STATEMACHINE_TXN_PROGRAM_STATE_H
 
-#include <base/err.h>
 #include <base/limits.h>
 #include <base/slice.h>
 #include <statemachine/mvcc/claim_cache.h>
 #include <statemachine/mvcc/rows.h>
-#include <statemachine/statemachine_private.h>
 #include <statemachine/statemachine_reads.h>
-#include <wire/command/command.h>
 #include <wire/command/command_result.h>
 #include <wire/kv.h>
 #include <wire/log_record.h>

@@ -12,7 +12,7 @@
 #include <statemachine/statemachine.h>
 #include <statemachine/txn/delete.h>
 #include <statemachine/txn/integer.h>
-#include <statemachine/txn/program.h>
+#include <statemachine/txn/program_state.h>
 #include <wire/command/command_program.h>
 #include <wire/command/command_result.h>
 #include <wire/kv.h>
