@@ -211,9 +211,9 @@ static const struct route *nearest_route(struct slice path)
         if (route_path.size < 3 || route_path.size > TYPO_PATH_MAX || asked.size > TYPO_PATH_MAX ||
             table[i].needs == NEEDS_PEER)
             continue;
-        size_t steps = text_distance(asked, route_path);
-        if (steps < best_distance) {
-            best_distance = steps;
+        size_t distance = text_distance(asked, route_path);
+        if (distance < best_distance) {
+            best_distance = distance;
             near = &table[i];
         }
     }

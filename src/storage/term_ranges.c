@@ -23,12 +23,12 @@ static void push(struct log_boot *out, raft_index first, raft_term term)
 static enum err find_end(raft_index low, raft_index high, raft_term term, term_at_fn *term_at,
                          void *arg, raft_index *end, raft_term *end_term)
 {
-    /* Most terms cover only a small part of the log.  So double the step until it passes the end of
-     * the term, and only then bisect. */
-    raft_index step = 1;
+    /* Most terms cover only a small part of the log.  So double the stride until it passes the end
+     * of the term, and only then bisect. */
+    raft_index stride = 1;
     bool doubling = true;
     while (high - low > 1) {
-        raft_index probe = doubling && low + step < high ? low + step : low + (high - low) / 2;
+        raft_index probe = doubling && low + stride < high ? low + stride : low + (high - low) / 2;
         raft_term found;
         enum err err = term_at(arg, probe, &found);
         if (err != OK)
@@ -37,7 +37,7 @@ static enum err find_end(raft_index low, raft_index high, raft_term term, term_a
             return ERR_CORRUPT;
         if (found == term) {
             low = probe;
-            step *= 2;
+            stride *= 2;
         } else {
             high = probe;
             *end_term = found;

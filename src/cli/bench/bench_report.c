@@ -32,18 +32,18 @@ static uint64_t mean_of(const struct histogram *histogram)
     return histogram->count == 0 ? 0 : histogram->total / histogram->count;
 }
 
-/* The buckets' upper bounds are 10, 15, 20, 30, 50 and 70 microseconds, and then the same steps for
- * each further power of ten. */
+/* The buckets' upper bounds are 10, 15, 20, 30, 50 and 70 microseconds, and then the same mantissas
+ * for each further power of ten. */
 size_t bench_buckets(const struct histogram *histogram, struct bench_bucket out[BENCH_BUCKETS_MAX])
 {
-    static const unsigned steps[] = { 10, 15, 20, 30, 50, 70 };
-    enum { STEPS = sizeof steps / sizeof steps[0] };
+    static const unsigned mantissas[] = { 10, 15, 20, 30, 50, 70 };
+    enum { MANTISSAS = sizeof mantissas / sizeof mantissas[0] };
     uint64_t below = 0, decade = 1;
     size_t n = 0;
     for (unsigned i = 0; below < histogram->count; i++) {
-        uint64_t bound = decade < UINT64_MAX / 100 ? steps[i % STEPS] * decade : UINT64_MAX;
+        uint64_t bound = decade < UINT64_MAX / 100 ? mantissas[i % MANTISSAS] * decade : UINT64_MAX;
         uint64_t up_to = histogram_count_up_to(histogram, bound);
-        if (i % STEPS == STEPS - 1)
+        if (i % MANTISSAS == MANTISSAS - 1)
             decade *= 10;
         if (up_to == 0)
             continue;

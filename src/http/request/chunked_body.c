@@ -73,9 +73,9 @@ bool chunk_scan(struct chunk_scanner *scanner, const unsigned char *data, size_t
     size_t at = 0;
     while (at < size && scanner->state != CHUNK_END) {
         if (scanner->state == CHUNK_DATA) {
-            size_t step = scanner->left < size - at ? (size_t)scanner->left : size - at;
-            scanner->left -= step;
-            at += step;
+            size_t consumed = scanner->left < size - at ? (size_t)scanner->left : size - at;
+            scanner->left -= consumed;
+            at += consumed;
             if (scanner->left == 0)
                 scanner->state = CHUNK_DATA_CR;
         } else {

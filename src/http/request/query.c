@@ -49,14 +49,14 @@ const char *query_parse(struct slice text, struct query *query, unsigned char *s
     while (left > 0) {
         const char *ampersand = memchr(at, '&', left);
         size_t size = ampersand != NULL ? (size_t)(ampersand - at) : left;
-        size_t step = ampersand != NULL ? size + 1 : size;
+        size_t consumed = ampersand != NULL ? size + 1 : size;
         if (size > 0) { /* Skip empty parameters, as in "a=1&&b=2" or after a trailing '&'. */
             const char *why = parse_one(slice_of(at, size), query, &space);
             if (why != NULL)
                 return why;
         }
-        at += step;
-        left -= step;
+        at += consumed;
+        left -= consumed;
     }
     return NULL;
 }

@@ -28,7 +28,7 @@ enum {
 enum {
     WORK_READ_BYTES = 256, /* It verifies and copies this many bytes. */
     /* It copies this many bytes of a stored value into a new version of the key (`keep_value`), and
-       later writes them to disk. */
+     * later writes them to disk. */
     WORK_COPY_BYTES = 16,
     WORK_SEARCH_BYTES = 4, /* It searches this many bytes of a key for a long delimiter. */
     WORK_MATCH_WORDS = 16, /* It processes this many words in pattern_matches. */

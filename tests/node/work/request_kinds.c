@@ -25,7 +25,7 @@ static uint32_t draw_operations(struct draw *draw, bool with_values)
 {
     const struct dataset_shape *shape = draw->data->shape;
     uint32_t operation_bytes = shape->key_size + (with_values ? shape->value_size : 0);
-    uint32_t operations = DRAW(draw, "steps", 1, 15, 16, 256, BATCH_OPS_ORDINARY - 1, 4096);
+    uint32_t operations = DRAW(draw, "operations", 1, 15, 16, 256, BATCH_OPS_ORDINARY - 1, 4096);
     return (uint32_t)min_u64(operations, 1 + PROGRAM_BYTES_MAX / operation_bytes);
 }
 
@@ -201,20 +201,20 @@ static void searching_lists_in_a_program(struct draw *draw, struct request *requ
 static void appends(struct draw *draw, struct request *request)
 {
     const struct kv_op append = { KV_APPEND, SCOPE_PREFIX, .key = slice_text("queue/") };
-    request_repeat(request, append, DRAW(draw, "steps", 1, BATCH_OPS_ORDINARY));
+    request_repeat(request, append, DRAW(draw, "operations", 1, BATCH_OPS_ORDINARY));
 }
 
 /* Each append searches backward for the last key of the dataset, and pads its own key to follow. */
 static void appends_after_other_keys(struct draw *draw, struct request *request)
 {
     const struct kv_op append = { KV_APPEND, SCOPE_PREFIX, .key = ALL_KEYS };
-    request_repeat(request, append, DRAW(draw, "steps", 1, RANGES));
+    request_repeat(request, append, DRAW(draw, "operations", 1, RANGES));
 }
 
 static void pops(struct draw *draw, struct request *request)
 {
     const struct kv_op pop = { KV_POP, SCOPE_PREFIX, .key = ALL_KEYS };
-    request_repeat(request, pop, DRAW(draw, "steps", 1, RANGES));
+    request_repeat(request, pop, DRAW(draw, "operations", 1, RANGES));
 }
 
 /* Each claim passes the keys that the earlier ones have claimed. */
@@ -225,7 +225,7 @@ static void claims(struct draw *draw, struct request *request)
         sprintf(prefix, "q%llu", (unsigned long long)dataset_new_id(draw->data));
     const struct kv_op claim = { KV_POP, SCOPE_PREFIX, ALL_KEYS, .to = slice_text(prefix),
                                  .lease = SHARED_LEASE };
-    request_repeat(request, claim, DRAW(draw, "steps", 1, 32));
+    request_repeat(request, claim, DRAW(draw, "operations", 1, 32));
 }
 
 static void deletes_of_ranges(struct draw *draw, struct request *request)
@@ -563,7 +563,7 @@ static void make_waiting(struct draw *draw, struct request *request, uint64_t wa
 static void waiting_pops(struct draw *draw, struct request *request)
 {
     const struct kv_op pop = { KV_POP, SCOPE_PREFIX, .key = slice_text(EMPTY_PREFIX) };
-    request_repeat(request, pop, DRAW(draw, "steps", 1, 16, WAITING_OPS_MAX));
+    request_repeat(request, pop, DRAW(draw, "operations", 1, 16, WAITING_OPS_MAX));
     make_waiting(draw, request, 100);
 }
 
