@@ -528,8 +528,8 @@ LOOP_TEST(a_meta_row_that_its_page_has_lost_is_corruption, 0, 2)
 TEST(a_recovery_keeps_the_entries_of_a_log_with_a_damaged_meta_row)
 {
     const struct recovery_request request = { .name = "node1", .raft_addr = "127.0.0.1:1" };
-    const struct state_change changes[] = { set_text(TABLE_META, "applied_index", "5"),
-                                            set_text(TABLE_META, "applied_term", "2") };
+    struct state_change changes[] = { set_text(TABLE_META, "applied_index", "5"),
+                                      set_text(TABLE_META, "applied_term", "2") };
     size_t row = 0;
     do {
         struct recovery found;
