@@ -89,7 +89,7 @@ class OtherLmdb(unittest.TestCase):
                 self.convert(name, change)
             self.check_refused(
                 self.directory_commands() + (self.file_commands() if "state" in names else []),
-                r"another version of LMDB.*--join --replace.*holdfast backup.*holdfast-server\(8\)",
+                r"another version of LMDB.*--join --replace.*holdfast backup.*operations/upgrade\.md",
             )
 
     def test_another_version_in_only_one_meta_page_is_damage(self):
