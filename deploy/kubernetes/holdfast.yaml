@@ -257,4 +257,4 @@ spec:
           volumes:
             - name: backups
               persistentVolumeClaim: { claimName: holdfast-backups }
-# Do not edit: scripts/render-manifest makes this file from the chart.  Checksum: adb07f2d9765a5cc
+# Do not edit: scripts/render-manifest makes this file from the chart.  Checksum: b8888ebff4f4d216
