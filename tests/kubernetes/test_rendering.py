@@ -330,7 +330,7 @@ class Sentences(unittest.TestCase):
         ]
         (self.folder / "revisions.json").write_text(json.dumps(revisions), "utf-8")
         in_memory = {"HELM_DRIVER": "memory", "HELM_MEMORY_DRIVER_DATA": "revisions.json"}
-        self.assertIn("holdfast whoami", self.paste(inline_command(GUIDE, "helm get "), **in_memory))
+        self.assertIn("holdfast whoami", self.paste(inline_command(GUIDE, "helm get notes"), **in_memory))
         self.assertIn("success", self.paste(inline_command(GUIDE, "helm rollback "), **in_memory))
 
     def test_the_kubectl_commands_name_objects_of_the_chart(self):
