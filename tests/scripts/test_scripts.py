@@ -136,5 +136,4 @@ class Building(InACopy):
 
 
 if __name__ == "__main__":
-    os.nice(10)  # it compiles, and concurrent tests have deadlines
     unittest.main(verbosity=2)
