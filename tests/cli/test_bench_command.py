@@ -397,6 +397,17 @@ class Failures(unittest.TestCase, ResultChecks):
             ran = bench(cluster, "--load=get", "--consistency=stale", "--keys=5000", "--requests=300")
             self.assertEqual(ran.returncode, 0, ran.stdout)
 
+    def test_keys_that_a_node_does_not_have_yet_keep_the_prefix_from_being_used(self):
+        with ChaosCluster(3) as cluster:
+            leader = cluster.wait_ready()
+            behind = cluster.followers()[0]
+            cluster.network.command(f"rate {leader.number} {behind.number} 500")  # kB/s
+            self.assertEqual(ask(leader, "PUT", "/kv/bench/mine", {"value": "x" * (1 << 20)}).status, 200)
+            flags = f"--endpoints={behind.url}", "--consistency=stale", "--requests=1", "--timeout=60s"
+            ran = subprocess.run([PROGRAM, "bench", *flags], capture_output=True, text=True, timeout=HANG_S)
+            self.assertEqual(ran.returncode, 2, ran.stderr)
+            self.assertIn('the first is "bench/mine"', ran.stderr)
+
     def test_a_second_interrupt_exits_immediately(self):
         with Cluster(1) as cluster:
             cluster.wait_ready()

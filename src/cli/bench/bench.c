@@ -255,11 +255,14 @@ static int check_prefix(const struct bench *bench, struct session *session)
     range.prefix = bench->prefix;
     range.keys_only = true;
     range.limit = 1;
-    struct holdfast_result *page = holdfast_list(session->db, &range, &bench->call), *next;
+    /* Only the load may read stale data.  Here that could hide keys that we would overwrite. */
+    struct holdfast_call call = bench->call;
+    call.consistency = HOLDFAST_LINEARIZABLE;
+    struct holdfast_result *page = holdfast_list(session->db, &range, &call), *next;
     /* A page may be empty although later pages have keys, so read on until a key or the end. */
     while (page->error == HOLDFAST_OK && page->n_kvs == 0 && page->more) {
         range.cursor = page->cursor;
-        next = holdfast_list(session->db, &range, &bench->call);
+        next = holdfast_list(session->db, &range, &call);
         holdfast_result_free(page);
         page = next;
     }
