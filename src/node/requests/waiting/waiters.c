@@ -532,11 +532,13 @@ static bool should_ask_for_turn(struct node *node, struct wait_queue *queue)
 }
 
 /* Skips the waiters that only read, because their attempts never reach the leader's queue. */
-static void ask_for_turn(struct wait_queue *queue)
+static void ask_for_turn(struct node *node, struct wait_queue *queue)
 {
     struct waiter *waiter = RB_MIN(place_tree, &queue->waiters);
-    while (waiter->is_readonly)
+    while (waiter->is_readonly) {
+        node_spend(node, WORK_SCAN);
         waiter = RB_NEXT(place_tree, &queue->waiters, waiter);
+    }
     wait_monitor_forget(&queue->monitor);
     attempt(waiter);
 }
@@ -572,7 +574,7 @@ static void advance_queue(struct node *node, struct wait_queue *queue)
         stop_holding(node->waiters, queue);
         refuse_forwarded(node, queue);
         if (should_ask_for_turn(node, queue))
-            ask_for_turn(queue);
+            ask_for_turn(node, queue);
         else if (!RB_EMPTY(&queue->waiters))
             wait_monitor_watch(monitor);
     } else {
