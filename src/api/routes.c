@@ -100,7 +100,7 @@ static const struct route table[] = {
     BODY_ROUTE(HTTP_POST, "/cluster/members", false, "POST /cluster/members", OTHER,
                PARAMS_FORWARDED, members_add, MEMBERS),
     ROUTE(HTTP_DELETE, "/cluster/members/", true, "DELETE /cluster/members/{member}", OTHER,
-          PARAMS_FORWARDED | PARAM_FORCE | PARAM_UNTIL_RESTART, members_delete, MEMBERS),
+          PARAMS_FORWARDED | PARAM_UNTIL_RESTART, members_delete, MEMBERS),
     BODY_ROUTE(HTTP_POST, "/cluster/members/", true,
                "POST /cluster/members/{member}/promote|replace", OTHER,
                PARAMS_FORWARDED | PARAM_FORCE, members_post, MEMBERS),

@@ -315,7 +315,7 @@ class Fixture(SecureCluster):
             found = self.ask("GET", "/cluster/members")
             for member in found["members"]:
                 if member["raft_addr"] not in [node.raft_addr for node in self.nodes]:
-                    self.admin.exchange("DELETE", f"/cluster/members/{member['id']}?force", None, {}).read()
+                    self.admin.exchange("DELETE", f"/cluster/members/{member['id']}", None, {}).read()
                     return False
             if not any(
                 member["role"] == "leader" and member["name"] == self.leader_node.name for member in found["members"]

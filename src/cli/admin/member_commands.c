@@ -187,10 +187,8 @@ static int promote(struct session *session, const char *member)
 static int remove_member(struct session *session, const char *member, const char *name)
 {
     char path[PATH_TEXT_MAX], done[320];
-    const char *query = session->flags.force ? "?force" : "";
-    if (session->flags.until_restart)
-        query = session->flags.force ? "?force&until_restart" : "?until_restart";
-    client_path(path, "/cluster/members/", member, query);
+    client_path(path, "/cluster/members/", member,
+                session->flags.until_restart ? "?until_restart" : "");
     struct holdfast_result *result = client_request(session, "DELETE", path, NULL);
     snprintf(done, sizeof done, "%.200s was removed%s", name,
              leaves_one_copy(result)
@@ -262,6 +260,8 @@ int client_member(struct session *session, int argc, char **argv)
         return usage_error("--until-restart is only for: holdfast member remove MEMBER...");
     if (session->flags.if_present && strcmp(what, "remove") != 0)
         return usage_error("--if-present is only for: holdfast member remove MEMBER...");
+    if (session->flags.force && strcmp(what, "promote") != 0 && strcmp(what, "replace") != 0)
+        return usage_error("--force is only for: holdfast member promote, and member replace");
     if (strcmp(what, "list") == 0 && argc <= 1)
         return client_show_members(
             session, holdfast_document(session->db, "/cluster/members", &session->call),

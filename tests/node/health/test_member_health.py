@@ -33,7 +33,7 @@ class MemberHealth(unittest.TestCase):
             leader, hung, other = settle(cluster)
             hung_id = hung.status()["id"]
             hang(hung)  # the cluster is idle, so no report shows it
-            refusal = leader.request("DELETE", f"/cluster/members/{other.name}?force")
+            refusal = leader.request("DELETE", f"/cluster/members/{other.name}")
             self.assertEqual(refusal.code(), "quorum_at_risk")
             self.assertIn(f"holdfast member remove {hung_id}", refusal.body.decode())
             self.assertEqual(leader.put("k", b"v").status, 200)

@@ -245,8 +245,7 @@ class Members(unittest.TestCase):
             wait_for(
                 "the leader misses it",
                 lambda: (
-                    cluster.wait_leader().request("DELETE", f"/cluster/members/{other.name}?force").code()
-                    == "quorum_at_risk"
+                    cluster.wait_leader().request("DELETE", f"/cluster/members/{other.name}").code() == "quorum_at_risk"
                 ),
             )
             self.assertEqual(leader.request("DELETE", "/cluster/members/nobody").code(), "no_such_member")
@@ -270,8 +269,11 @@ class Members(unittest.TestCase):
                 return "--replace" in run.stderr
 
             wait_for("the advice is to replace it", advised)
+            # Nothing overrides the refusal.
+            self.assertEqual(leader.request("DELETE", f"/cluster/members/{other.name}?force").code(), "bad_request")
+            self.assertIn("--force is only for", command(cluster, "member", "remove", other.name, "--force")[1])
             # The advice works: first the dead one, then the other.
-            status, output = command(cluster, "member", "remove", other.name, "--force")
+            status, output = command(cluster, "member", "remove", other.name)
             self.assertNotEqual(status, 0)
             advice = output.split("remove it first: holdfast ")[1].split()
             self.assertIn(f"the voter at {dead.raft_addr} is ", output)

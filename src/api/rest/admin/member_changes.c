@@ -440,7 +440,6 @@ static void remove_member(struct call *call)
     struct problem problem;
     change->type = MEMBER_REMOVE;
     change->until_restart = call->parameters.until_restart;
-    change->force = call->parameters.force;
     submit_or_fail(call, path_member(call, "", &problem), &problem);
 }
 
