@@ -224,6 +224,27 @@ LOOP_TEST(the_nodes_take_turns, 0, 3)
     cluster_free(cluster);
 }
 
+/* The follower gets the entry of the first job together with that of its pop, so it never sees that
+ * job.  Its wait ends within a second. */
+TEST(a_short_wait_on_a_follower_gets_a_turn)
+{
+    struct request own[2], brief;
+    start_with((struct cluster_options){ .seed = 25, .keeps_order = true });
+    for (uint32_t i = 0; i < 2; i++)
+        submit(&own[i], leader, BATCH(POP), LONG_MS);
+    write_and_settle(BATCH(on_key(KV_SET, "x")));
+    submit(&brief, follower, BATCH(POP), 900);
+    cluster_run(cluster, SETTLE_MS);
+    cluster_link(cluster, leader, follower, false);
+    write_and_settle(BATCH(APPEND));
+    cluster_link(cluster, leader, follower, true);
+    cluster_run(cluster, 3 * SETTLE_MS);
+    ck_assert(own[0].done && !brief.done);
+    write_and_settle(BATCH(APPEND));
+    ck_assert_msg(await(&brief) == OK && brief.found, "the follower got no turn");
+    cluster_free(cluster);
+}
+
 /* A waiter that only reads is never forwarded, so it cannot get its node a turn.  The follower
  * sees the first job, but its read comes too late. */
 TEST(a_waiter_that_only_reads_does_not_starve_the_writes_behind_it)

@@ -561,10 +561,8 @@ static int find_starved_node(const struct real_world *w, raft_index first)
 /* Each node always has a waiter, and gets its turn although supplies come one at a time. */
 static void must_take_turns(struct real_world *w, uint64_t patience_us)
 {
-    /* A follower that never sees the condition hold asks for a turn after a second. */
-    enum { PAUSE_US = 100000, ASKED_US = 1100000 };
+    enum { PAUSE_US = 100000 };
     uint32_t timeout_ms = (uint32_t)(patience_us / 2000), n_supplies = 0;
-    uint64_t began_us = w->now_us;
     raft_index first = UINT64_MAX;
     for (int starved; (starved = find_starved_node(w, first)) >= 0;) {
         MUST(n_supplies <= 4 * w->options.n, "I33: the waiters at n%d get none of %u %ss",
@@ -580,7 +578,7 @@ static void must_take_turns(struct real_world *w, uint64_t patience_us)
         first = min_u64(first, w->committed + 1);
         submit(w, request_new(SUPPLY, all.favourite, 0), (uint32_t)real_leader(w), timeout_ms);
         real_must_wake_waiters(w, patience_us);
-        n_supplies += w->now_us > began_us + ASKED_US;
+        n_supplies++;
     }
     w->coverage[REAL_WAITS_TURNS]++;
 }

@@ -124,7 +124,8 @@ struct wait_queue {
     uint64_t min_revision;
 
     uint64_t checksum; /* Names the condition in `turns`. */
-    /* On a follower, the time from which it asks for a turn even if the condition seems false. */
+    /* On a follower, the time from which it asks for a turn even if the condition seems false.  It
+     * is UINT64_MAX at the first test of the condition, before which no change can be missed. */
     uint64_t ask_ms;
     /* On the leader, the time until which it waits for the follower whose turn it is, or 0.  The
      * queue is in the list `holding` meanwhile. */
@@ -238,7 +239,7 @@ static struct wait_queue *queue_for(struct node *node, struct wait_condition con
     queue->monitor.condition = condition;
     queue->monitor.on_change = on_monitor_change;
     queue->checksum = checksum(condition.write_checksum, blob_slice(condition.query));
-    queue->ask_ms = node_now(node) + ASK_FOR_TURN_MS;
+    queue->ask_ms = UINT64_MAX;
     struct wait_queue *existing = RB_INSERT(queue_tree, &node->waiters->queues, queue);
     if (existing == NULL)
         return queue;
@@ -543,6 +544,13 @@ static void ask_for_turn(struct node *node, struct wait_queue *queue)
     attempt(waiter);
 }
 
+static void watch_condition(struct wait_queue *queue)
+{
+    if (queue->ask_ms == UINT64_MAX)
+        queue->ask_ms = 0;
+    wait_monitor_watch(&queue->monitor);
+}
+
 static void advance_queue(struct node *node, struct wait_queue *queue)
 {
     struct wait_monitor *monitor = &queue->monitor;
@@ -576,7 +584,7 @@ static void advance_queue(struct node *node, struct wait_queue *queue)
         if (should_ask_for_turn(node, queue))
             ask_for_turn(node, queue);
         else if (!RB_EMPTY(&queue->waiters))
-            wait_monitor_watch(monitor);
+            watch_condition(queue);
     } else {
         fail(first, monitor->err);
     }
