@@ -217,7 +217,7 @@ void apply_prefetch(struct node *node)
 static bool is_flush_demanded(const struct node *node)
 {
     return statemachine_swept(node->sm) >= node->applying->demanded_sweep &&
-           !node_has_flushed(node, node->applying->demanded_index, node->applying->demanded_sweep);
+           !apply_has_flushed(node, node->applying->demanded_index, node->applying->demanded_sweep);
 }
 
 static bool is_flush_small(const struct node *node)

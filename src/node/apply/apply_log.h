@@ -35,7 +35,7 @@ uint64_t apply_deadline(const struct node *node);
 
 /* Returns true if the state's file contains the changes of all entries up to `index`, and has been
  * swept up to `revision`. */
-static inline bool node_has_flushed(const struct node *node, raft_index index, uint64_t revision)
+static inline bool apply_has_flushed(const struct node *node, raft_index index, uint64_t revision)
 {
     return statemachine_durable_index(node->sm) >= index &&
            statemachine_durable_swept(node->sm) >= revision;
@@ -45,7 +45,7 @@ static inline bool node_has_flushed(const struct node *node, raft_index index, u
  *   - Flush the entries up to `index` to the state's file.
  *   - Delete the old key versions that the compaction at `revision` has made obsolete, even if
  *     clients are still reading those versions.
- * Poll node_has_flushed to learn when both are done. */
+ * Poll apply_has_flushed to learn when both are done. */
 void apply_demand_flush(struct node *node, raft_index index, uint64_t revision);
 /* Returns the highest revision that was passed to apply_demand_flush, or 0. */
 uint64_t apply_demanded_sweep(const struct node *node);

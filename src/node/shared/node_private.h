@@ -108,7 +108,7 @@ struct node {
      * the answer arrives. */
     raft_index catch_up_index;
     /* This node has applied every write that the cluster committed before this time.  0 if no such
-     * time is known.  Set by reads.c, and read by serving.c below it. */
+     * time is known.  Set by reads.c, on which its reader serving.c may not depend. */
     uint64_t fresh_ms;
     /* The highest revision in a leader's reply to a forwarded write.  A client of this node has
      * seen that revision, although the node may not have applied it yet. */
@@ -119,7 +119,7 @@ struct node {
     raft_index missed_index;
     /* Describes a log entry that this version of Holdfast does not understand and so cannot apply:
      * its index, the leader that sent it, and that leader's term.  `index` is 0 if there is no such
-     * entry.  Set by inbox.c, and read by serving.c below it. */
+     * entry.  Set by inbox.c, on which its reader serving.c may not depend. */
     struct {
         raft_index index;
         raft_id leader;
@@ -142,7 +142,7 @@ struct node {
 
     /* A mask with one bit for each enum degradation: disk, network and clock.  A bit is set if, at
      * the last check, this node was much worse in that respect than a majority of the members.  Set
-     * by health_reports.c, and read by member_health.c below it. */
+     * by health_reports.c, on which its reader member_health.c may not depend. */
     uint8_t symptoms;
     /* The bits of `symptoms` that have stayed set for at least --degraded-after.  A bit is cleared
      * here only after its symptom has been absent for several checks in a row. */
@@ -153,7 +153,7 @@ struct node {
      * soon as it looked healthy again. */
     enum health best_reportable_health;
     /* The cluster's time up to which a continuous backup has all writes, or 0 if no such backup is
-     * known.  Set by backup_lag.c, and shifted by cluster_clock.c below it. */
+     * known.  Set by backup_lag.c, on which cluster_clock.c, which shifts it, may not depend. */
     uint64_t backed_up_ms;
 
     /* ---- the other nodes (peers.h) */

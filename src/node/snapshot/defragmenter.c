@@ -305,7 +305,7 @@ void defrag_run(struct node *node)
         defrag->phase == FLUSHING || defrag->phase == DROPPING || defrag->phase == PAUSING;
     if (!is_preparing || abort_if_needed(node, now_ms))
         return;
-    if (defrag->phase == FLUSHING && node_has_flushed(node, defrag->index, defrag->compacted)) {
+    if (defrag->phase == FLUSHING && apply_has_flushed(node, defrag->index, defrag->compacted)) {
         defrag->phase = DROPPING;
         defrag->dropping_ms = now_ms;
     }

@@ -37,11 +37,10 @@ enum {
     /* The log may keep this many times the usual number of entries, if a reachable follower still
      * needs them. */
     FOLLOWER_KEEP_FACTOR = 2,
-    /* Compaction raises `goal` only by a minimum batch or more.
-     * The minimum batch is the number of entries that the log normally keeps, divided by
-     * GOAL_BATCH_DIVISOR, and capped at GOAL_BATCH_MAX. */
-    GOAL_BATCH_DIVISOR = 10,
-    GOAL_BATCH_MAX = 10000,
+    /* Compaction raises `goal` by at least the number of entries that the log normally keeps,
+     * divided by GOAL_RISE_DIVISOR, and capped at GOAL_RISE_MAX. */
+    GOAL_RISE_DIVISOR = 10,
+    GOAL_RISE_MAX = 10000,
     /* The average size of an entry counts as unknown while the log has fewer entries than this. */
     ENTRIES_FOR_A_MEAN = 16,
     /* A follower counts as reachable if it has answered within this many network timeouts. */
@@ -126,17 +125,17 @@ static void move_goal(struct node *node)
     uint64_t capacity = sample->log.used_bytes + sample->log_free_bytes;
     uint64_t keep_bytes = min_u64(node->config.log_keep_bytes, capacity / KEEP_DIVISOR);
     uint64_t keep = node->config.log_keep;
-    uint64_t batch = 1;
+    uint64_t min_rise = 1;
     raft_index goal = durable;
     if (!sample->is_log_short) {
         if (entry_bytes > 0)
             keep = min_u64(keep, keep_bytes / entry_bytes);
-        batch = min_u64(keep / GOAL_BATCH_DIVISOR + 1, GOAL_BATCH_MAX);
+        min_rise = min_u64(keep / GOAL_RISE_DIVISOR + 1, GOAL_RISE_MAX);
         raft_index floor = saturating_sub(durable, saturating_product(keep, FOLLOWER_KEEP_FACTOR));
         goal = retain_for_followers(node, saturating_sub(durable, keep), floor);
         goal = retain_for_snapshots(node, goal, keep_bytes, entry_bytes);
     }
-    if (goal >= c->goal + batch)
+    if (goal >= c->goal + min_rise)
         c->goal = goal;
 }
 

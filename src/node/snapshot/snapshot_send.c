@@ -391,7 +391,7 @@ static bool is_flushed_for(const struct node *node, const struct receiver *recei
     raft_index durable = statemachine_durable_index(node->sm);
     if (receiver->follower != 0)
         return durable > receiver->applied && durable >= min_snapshot_index(node);
-    return node_has_flushed(node, receiver->applied, receiver->compacted) &&
+    return apply_has_flushed(node, receiver->applied, receiver->compacted) &&
            (durable > 0 || !statemachine_has_unflushed(node->sm));
 }
 

@@ -79,7 +79,7 @@ static const struct {
       "--scrub-interval" },
     { "feature-gates", "not needed: there are none, and members always compare their data" },
     { "max-request-bytes", "use --max-request-size" },
-    { "max-txn-ops", "not available: a transaction has up to 10,240 steps" },
+    { "max-txn-ops", "not available: a transaction has up to 10,240 operations" },
     { "watch-progress-notify-interval",
       "use --watch-progress-interval; the default is kubeadm's 5s" },
     { "enable-grpc-gateway", "not needed: the JSON gateway is always on" },

@@ -16,8 +16,8 @@
 
 #include <sys/param.h>
 
-/* Most reads of an old revision need no more than this many links backward through the key's
- * changes.  A read that needs more uses TABLE_VERSIONS, a sparse index of the changes, to jump
+/* Most reads of an old revision follow at most this many links backward through the key's changes.
+ * A read that needs more uses TABLE_VERSIONS, a sparse index of the changes, to jump
  * further back. */
 enum { LINKS_BEFORE_SHORTCUT = 2 };
 

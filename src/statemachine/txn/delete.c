@@ -58,7 +58,7 @@ enum err delete_range(const struct operation_context *ctx)
     struct program_state *program = ctx->program;
     struct list_query query = list_query_of(ctx->op);
     query.keys_only = true;
-    query.bytes_max = RANGE_PAGE_BYTES;
+    query.bytes_max = OPERATION_PAGE_BYTES;
     list_result_continue(&program->page);
     enum err err = operation_list(ctx, query, NULL);
     if (program->page.more)
@@ -123,7 +123,7 @@ enum err delete_lease_keys(const struct operation_context *ctx, uint64_t lease)
     if (err != OK)
         return err;
     list_result_continue(page);
-    err = leases_list_keys(ctx->sm, lease, NO_ROW, RANGE_PAGE_BYTES, page, ctx->work);
+    err = leases_list_keys(ctx->sm, lease, NO_ROW, OPERATION_PAGE_BYTES, page, ctx->work);
     ctx->program->is_range_unfinished = !page->complete || page->more;
     return err == OK ? delete_page(ctx, true) : err;
 }

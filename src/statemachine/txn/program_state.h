@@ -15,7 +15,7 @@
 #include <wire/log_record.h>
 
 /* An operation on a range fetches its keys in pages of at most this many bytes. */
-enum { RANGE_PAGE_BYTES = 16 * 1024 };
+enum { OPERATION_PAGE_BYTES = 16 * 1024 };
 
 /* The progress of one transaction, which is kept between the calls of program_continue. */
 struct program_state {

@@ -185,7 +185,7 @@ static enum err revert_range(const struct operation_context *ctx)
     if (!program->is_range_unfinished || program->page_at == program->page.items.size) {
         struct list_query query = list_query_of(ctx->op);
         query.keys_only = query.changed_only = true;
-        query.bytes_max = RANGE_PAGE_BYTES;
+        query.bytes_max = OPERATION_PAGE_BYTES;
         list_result_continue(&program->page);
         program->page_at = 0;
         err = mvcc_list(&ctx->sm->mvcc, kv_view_at(program->oldest), &query, &program->page,

@@ -103,7 +103,7 @@ static const struct {
 } settings[] = {
     { "auto-compaction-retention", "see --history-age and --history-size" },
     { "max-request-bytes", "see --max-request-size" },
-    { "max-txn-ops", "a transaction may have 10240 steps" },
+    { "max-txn-ops", "a transaction may have 10240 operations" },
     { "max-concurrent-streams", "a connection may have 4096 calls" },
     { "auth-token", "login tokens have one format, which is not JWT" },
     { "auth-token-ttl", "the nodes have the same flag" },

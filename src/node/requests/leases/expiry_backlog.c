@@ -2,8 +2,8 @@
  * entries that delete them.
  *
  * Sorting a million keys at once would block the event loop, so this is a merge sort in small
- * steps.  Each iteration of the event loop reads some keys, and sorts them into a *batch*.  The
- * batches are merged later, while the commands are built. */
+ * steps.  Each iteration of the event loop reads some keys, and sorts them into a *list*.  The
+ * lists are merged later, while the commands are built. */
 #include <node/requests/leases/expiry_backlog.h>
 
 #include <base/arithmetic.h>
@@ -28,43 +28,43 @@ enum {
     LENGTH_PREFIX_SIZE = 2,
 };
 
-/* A batch of expired keys in ascending order. */
-struct sorted_batch {
-    RB_ENTRY(sorted_batch) link;
+/* A list of expired keys in ascending order. */
+struct sorted_list {
+    RB_ENTRY(sorted_list) link;
     size_t next_offset; /* The offset in `keys` of the first key that is not consumed yet. */
     size_t end_offset;
     /* The keys, back to back.  Each has a length prefix of LENGTH_PREFIX_SIZE bytes. */
     unsigned char keys[];
 };
 
-static struct slice next_key(const struct sorted_batch *batch)
+static struct slice next_key(const struct sorted_list *list)
 {
-    const unsigned char *header = batch->keys + batch->next_offset;
+    const unsigned char *header = list->keys + list->next_offset;
     return slice_of(header + LENGTH_PREFIX_SIZE, little_endian_get(header, LENGTH_PREFIX_SIZE));
 }
 
-/* Orders two sorted batches of keys by their next key, for a merge sort. */
-static int compare_batches(const struct sorted_batch *a, const struct sorted_batch *b)
+/* Orders two sorted lists of keys by their next key, for a merge sort. */
+static int compare_lists(const struct sorted_list *a, const struct sorted_list *b)
 {
     int order = slice_compare(next_key(a), next_key(b));
     if (order != 0)
         return order;
-    /* Both batches can contain the same key, if the key expired, was put again, and expired again.
+    /* Both lists can contain the same key, if the key expired, was put again, and expired again.
      * RB_INSERT rejects equal elements, so break the tie by address. */
     return ((uintptr_t)a > (uintptr_t)b) - ((uintptr_t)a < (uintptr_t)b);
 }
 
-RB_GENERATE_PRIVATE(sorted_batches, sorted_batch, link, compare_batches)
+RB_GENERATE_PRIVATE(sorted_lists, sorted_list, link, compare_lists)
 
-static void free_batches(struct expiry_backlog *backlog)
+static void free_lists(struct expiry_backlog *backlog)
 {
-    for (struct sorted_batch *batch; (batch = RB_ROOT(&backlog->batches)) != NULL; free(batch))
-        RB_REMOVE(sorted_batches, &backlog->batches, batch);
+    for (struct sorted_list *list; (list = RB_ROOT(&backlog->lists)) != NULL; free(list))
+        RB_REMOVE(sorted_lists, &backlog->lists, list);
 }
 
 void expiry_backlog_clear(struct expiry_backlog *backlog)
 {
-    free_batches(backlog);
+    free_lists(backlog);
     *backlog = (struct expiry_backlog){ 0 };
 }
 
@@ -80,10 +80,10 @@ static int compare_keys(const void *a, const void *b)
     return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
 }
 
-/* Sorts the keys of `page`, and adds them to the backlog as one sorted batch.  `page` has at most
+/* Sorts the keys of `page`, and adds them to the backlog as one sorted list.  `page` has at most
  * `n_max` keys. */
-static void add_batch(struct node *node, struct expiry_backlog *backlog,
-                      const struct encoded_items *page, size_t n_max)
+static void add_list(struct node *node, struct expiry_backlog *backlog,
+                     const struct encoded_items *page, size_t n_max)
 {
     struct slice *keys = memory_new_array(n_max, sizeof *keys);
     struct kv_item item;
@@ -93,18 +93,18 @@ static void add_batch(struct node *node, struct expiry_backlog *backlog,
         bytes += item.key.size;
     }
     qsort(keys, n, sizeof *keys, compare_keys);
-    size_t batch_bytes = sizeof(struct sorted_batch) + n * LENGTH_PREFIX_SIZE + bytes;
-    struct sorted_batch *batch = memory_new(batch_bytes);
+    size_t list_bytes = sizeof(struct sorted_list) + n * LENGTH_PREFIX_SIZE + bytes;
+    struct sorted_list *list = memory_new(list_bytes);
     for (size_t i = 0; i < n; i++) {
-        little_endian_put(batch->keys + batch->end_offset, keys[i].size, LENGTH_PREFIX_SIZE);
-        slice_copy(batch->keys + batch->end_offset + LENGTH_PREFIX_SIZE, keys[i]);
-        batch->end_offset += LENGTH_PREFIX_SIZE + keys[i].size;
+        little_endian_put(list->keys + list->end_offset, keys[i].size, LENGTH_PREFIX_SIZE);
+        slice_copy(list->keys + list->end_offset + LENGTH_PREFIX_SIZE, keys[i]);
+        list->end_offset += LENGTH_PREFIX_SIZE + keys[i].size;
     }
     free(keys);
-    RB_INSERT(sorted_batches, &backlog->batches, batch);
+    RB_INSERT(sorted_lists, &backlog->lists, list);
     backlog->n_keys += n;
     backlog->key_bytes += bytes;
-    backlog->memory_bytes += batch_bytes;
+    backlog->memory_bytes += list_bytes;
     spend_on_keys(node, n, bytes);
 }
 
@@ -115,7 +115,7 @@ static void end_collecting(struct expiry_backlog *backlog)
      * So discard the collected keys if they are few.  The leader then proposes COMMAND_EXPIRE
      * without a list of keys, and the state machine finds the expired keys itself. */
     if (backlog->n_keys < EXPIRY_SORTED_KEYS_MIN)
-        free_batches(backlog);
+        free_lists(backlog);
     /* Estimate how many further commands, without a list of keys, will be needed to remove the
      * leases.  An underestimate is harmless: the leader's next check for expired leases finds the
      * rest. */
@@ -140,7 +140,7 @@ static void collect_keys(struct node *node, struct expiry_backlog *backlog)
                                               &backlog->cursor, &page, &work);
     node_spend(node, allowed_work - work);
     if (page.size > 0)
-        add_batch(node, backlog, &page, backlog->cursor.n_leases - n_before);
+        add_list(node, backlog, &page, backlog->cursor.n_leases - n_before);
     encoded_items_clear(&page);
     /* A read error need not be reported here.  Applying the next COMMAND_EXPIRE reads the same
      * rows, and reports the error then. */
@@ -154,20 +154,20 @@ static void collect_keys(struct node *node, struct expiry_backlog *backlog)
 static struct blob *encode_next_keys(struct node *node, struct expiry_backlog *backlog)
 {
     struct slice keys[EXPIRE_KEYS_MAX];
-    /* `keys` points into the sorted batches, so exhausted batches are freed only after the
+    /* `keys` points into the sorted lists, so exhausted lists are freed only after the
      * encoding. */
-    struct sorted_batch *exhausted[EXPIRE_KEYS_MAX];
+    struct sorted_list *exhausted[EXPIRE_KEYS_MAX];
     size_t n = 0, n_exhausted = 0, bytes = 0;
-    for (; !command_expire_is_full(n, bytes) && !RB_EMPTY(&backlog->batches); n++) {
-        struct sorted_batch *batch = RB_MIN(sorted_batches, &backlog->batches);
-        RB_REMOVE(sorted_batches, &backlog->batches, batch);
-        keys[n] = next_key(batch);
+    for (; !command_expire_is_full(n, bytes) && !RB_EMPTY(&backlog->lists); n++) {
+        struct sorted_list *list = RB_MIN(sorted_lists, &backlog->lists);
+        RB_REMOVE(sorted_lists, &backlog->lists, list);
+        keys[n] = next_key(list);
         bytes += keys[n].size;
-        batch->next_offset += LENGTH_PREFIX_SIZE + keys[n].size;
-        if (batch->next_offset < batch->end_offset)
-            RB_INSERT(sorted_batches, &backlog->batches, batch);
+        list->next_offset += LENGTH_PREFIX_SIZE + keys[n].size;
+        if (list->next_offset < list->end_offset)
+            RB_INSERT(sorted_lists, &backlog->lists, list);
         else
-            exhausted[n_exhausted++] = batch;
+            exhausted[n_exhausted++] = list;
     }
     struct blob *command = command_encode_expire_keys(keys, n);
     for (size_t i = 0; i < n_exhausted; i++)
@@ -182,7 +182,7 @@ struct blob *expiry_backlog_next_command(struct node *node, struct expiry_backlo
         collect_keys(node, backlog);
         return NULL;
     }
-    if (!RB_EMPTY(&backlog->batches))
+    if (!RB_EMPTY(&backlog->lists))
         return encode_next_keys(node, backlog);
     backlog->lease_commands_left--;
     if (backlog->lease_commands_left == 0)

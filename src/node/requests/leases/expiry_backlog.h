@@ -31,10 +31,10 @@ enum {
  * fields are private to expiry_backlog.c. */
 struct expiry_backlog {
     struct due_cursor cursor;
-    bool has_collected; /* True once the expired keys are read into `batches`. */
-    RB_HEAD(sorted_batches, sorted_batch) batches;
+    bool has_collected; /* True once the expired keys are read into `lists`. */
+    RB_HEAD(sorted_lists, sorted_list) lists;
     uint64_t n_keys, key_bytes; /* The number and total size of the collected keys. */
-    uint64_t memory_bytes;      /* The memory that was allocated for `batches`. */
+    uint64_t memory_bytes;      /* The memory that was allocated for `lists`. */
     /* The number of commands that remain to be proposed in the second pass, which removes the
      * leases. */
     uint64_t lease_commands_left;

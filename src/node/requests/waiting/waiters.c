@@ -7,7 +7,7 @@
  * succeed, this wastes few attempts.  If a thousand can succeed, they need only ten rounds.
  *
  * Other modules call this file's callbacks while they iterate over their own lists.  So a callback
- * must not submit a request or free a line.  It leaves that to waiters_run. */
+ * must not submit a request or free a queue.  It leaves that to waiters_run. */
 #include <node/requests/waiting/waiters.h>
 
 #include <auth/auth.h>
@@ -64,12 +64,12 @@ enum {
 };
 
 enum waiter_state {
-    /* The write has not been sorted into a line yet.  It is in the list `arrived`. */
+    /* The write has not been sorted into a queue yet.  It is in the list `arrived`. */
     WAITER_ARRIVED,
-    /* The write waits for its condition or its timeout.  It is in the line for that
+    /* The write waits for its condition or its timeout.  It is in the queue for that
      * condition, and in the tree `by_time`. */
     WAITER_WAITING,
-    /* The write is being executed.  If it was in a line, it stays there, so that it keeps its
+    /* The write is being executed.  If it was in a queue, it stays there, so that it keeps its
      * position if it has to wait again. */
     WAITER_ATTEMPTING,
 };
@@ -118,7 +118,7 @@ struct wait_queue {
     uint32_t n_attempting; /* How many of `waiters` are submitted and have not completed yet. */
     /* How many writes of the current round have completed. */
     uint32_t n_completed;
-    /* The highest revision in the results of this line's completed writes.  This node must
+    /* The highest revision in the results of this queue's completed writes.  This node must
      * reach that revision before it evaluates `monitor.condition` again.  Otherwise it could still
      * see a job that one of those writes has taken, and submit the next write in vain. */
     uint64_t min_revision;
@@ -136,7 +136,7 @@ struct wait_queue {
 struct waiters {
     struct waiter_list arrived;
     RB_HEAD(queue_tree, wait_queue) queues;
-    /* The lines that waiters_run must look at, because something about them has changed. */
+    /* The queues that waiters_run must look at, because something about them has changed. */
     TAILQ_HEAD(, wait_queue) due;
     TAILQ_HEAD(, wait_queue) holding; /* In the order in which they began to hold a turn. */
     struct turns *turns;
@@ -211,7 +211,7 @@ static bool is_cancelled(const struct waiter *waiter)
     return atomic_load_explicit(&waiter->op->cancelled, memory_order_relaxed);
 }
 
-/* ---- joining and leaving a line */
+/* ---- joining and leaving a queue */
 
 /* Schedules `queue` to be handled by the next waiters_run.  This function neither submits nor frees
  * anything, so it is safe to call from any callback. */
@@ -230,7 +230,7 @@ static void on_monitor_change(struct wait_monitor *monitor)
     make_due((struct wait_queue *)(void *)monitor);
 }
 
-/* Returns the line for `condition`, and creates it if needed.  Takes ownership of
+/* Returns the queue for `condition`, and creates it if needed.  Takes ownership of
  * `condition`. */
 static struct wait_queue *queue_for(struct node *node, struct wait_condition condition)
 {
@@ -422,7 +422,7 @@ static void attempt(struct waiter *waiter)
         writes_submit(node, op);
 }
 
-/* ---- the steps of a line */
+/* ---- advancing a queue */
 
 /* Returns the first waiter in `queue` that has come from the node `id`, or NULL. */
 static struct waiter *first_from(struct wait_queue *queue, raft_id id)
@@ -733,7 +733,7 @@ static void check_waiter(struct node *node, struct waiter *waiter)
     /* The root token can become invalid without any change to the replicated state, so check that
      * token every time. */
     enum err err = op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
-    /* At shutdown, fail every waiting write.  This is a fallback.  Most lines are watching
+    /* At shutdown, fail every waiting write.  This is a fallback.  Most queues are watching
      * their keys, and fail their writes when the shutdown ends that watch.  But a queue stops
      * watching while it tests its condition. */
     if (node->modes.stopping)
@@ -776,7 +776,7 @@ static struct waiter *first_timed_out(struct node *node)
     return waiter != NULL && waiter->until_ms <= node->now_ms ? waiter : NULL;
 }
 
-/* Continues the lines that have held a turn for long enough. */
+/* Continues the queues that have held a turn for long enough. */
 static void end_holds(struct node *node)
 {
     struct waiters *all = node->waiters;
@@ -789,7 +789,7 @@ static void end_holds(struct node *node)
 }
 
 /* Admits one newly arrived write, ends the wait of one write that has timed out, and advances one
- * line in which something has changed.  Taking only one of each keeps any of the three from
+ * queue in which something has changed.  Taking only one of each keeps any of the three from
  * starving the others.  Returns false if there was nothing to do. */
 static bool advance_queues(struct node *node)
 {

@@ -119,8 +119,8 @@ static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
     int code = ballast_create(path);
     uint64_t free_bytes = available_bytes(env);
     while (code == 0 && ballast_bytes(path) < blocks->target_bytes) {
-        bool leaves_a_increment = saturating_sub(free_bytes, increment) >= increment;
-        code = leaves_a_increment ? ballast_grow(path, increment) : ENOSPC;
+        bool leaves_an_increment = saturating_sub(free_bytes, increment) >= increment;
+        code = leaves_an_increment ? ballast_grow(path, increment) : ENOSPC;
         if (code == 0) {
             blocks->unsynced_bytes += increment;
             free_bytes -= increment;
