@@ -31,7 +31,7 @@ enum {
      * key's value is larger. */
     PAGE_BYTES_MAX = 1024 * 1024,
 
-    /* ---- batches and transactions */
+    /* ---- batches and transactions.  These limits are part of the log's format (read_costs.h). */
 
     /* The maximum number of operations in one batch or transaction, including its comparisons. */
     BATCH_OPS_MAX = 10 * 1024,

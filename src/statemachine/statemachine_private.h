@@ -49,7 +49,7 @@ static inline size_t returned_bytes_max(enum write_cost cost)
 {
     if (cost == NOT_EXPENSIVE)
         return INLINE_BYTES_MAX;
-    return cost == MODERATELY_EXPENSIVE ? PAGE_BYTES_MAX : 0;
+    return cost == MODERATELY_EXPENSIVE ? MODERATE_RESULT_BYTES : 0;
 }
 
 static inline bool exceeds_result_limit(enum write_cost cost, size_t bytes)

@@ -5,9 +5,10 @@
  * release.  So do not tune them: a change needs a new cluster version (cluster_version.h).
  * tests/statemachine/golden records what they add up to.
  *
- * The same holds for the limits that they are compared with (read_max_of in txn/program.c).  Code
- * that only schedules may use these costs too, but no cost from elsewhere may count toward the read
- * limit. */
+ * The same holds for the limits that they are compared with: those below, read_max_of in
+ * txn/program.c, INLINE_BYTES_MAX, KEY_FRAGMENT_SIZE, and those of batches and transactions in
+ * limits.h.  Code that only schedules may use these costs too, but no cost from elsewhere may count
+ * toward the read limit. */
 #ifndef STATEMACHINE_MVCC_READ_COSTS_H
 #define STATEMACHINE_MVCC_READ_COSTS_H
 
@@ -16,23 +17,31 @@
 #include <base/slice.h>
 
 enum {
-    WORK_ITEM = 3,       /* Verifying, decoding and copying one row of TABLE_KEYS. */
-    WORK_LOOKUP = 16,    /* One search for a key in a table. */
-    WORK_PERMISSION = 8, /* Finding a key in a client's permissions. */
+    WORK_ITEM = 3,            /* Verifying, decoding and copying one row of TABLE_KEYS. */
+    WORK_ROW = 1 + WORK_ITEM, /* Stepping to such a row, and reading it. */
+    WORK_LOOKUP = 16,         /* One search for a key in a table. */
+    WORK_PERMISSION = 8,      /* Finding a key in a client's permissions. */
     /* The extra cost of each fragment of a key (KEY_FRAGMENT_SIZE) after the first. */
     WORK_FRAGMENT = 4 * WORK_LOOKUP,
     WORK_DELETE = 4 * WORK_LOOKUP, /* Deleting one key of a range or of a lease. */
 };
 
-/* How much one unit of work does. */
+/* What one unit of work pays for. */
 enum {
-    WORK_READ_BYTES = 256, /* It verifies and copies this many bytes. */
-    /* It copies this many bytes of a stored value into a new version of the key (`keep_value`), and
-     * later writes them to disk. */
+    WORK_READ_BYTES = 256, /* Bytes that are verified and copied. */
+    /* Bytes of a stored value that are copied into a new version of the key (`keep_value`), and
+     * later written to disk. */
     WORK_COPY_BYTES = 16,
-    WORK_SEARCH_BYTES = 4, /* It searches this many bytes of a key for a long delimiter. */
-    WORK_MATCH_WORDS = 16, /* It processes this many words in pattern_matches. */
-    WORK_SEARCH_OPS = 2,   /* It examines this many operations in delete_simulate_range. */
+    WORK_SEARCH_BYTES = 4, /* Bytes of a key that are searched for a long delimiter. */
+    WORK_MATCH_WORDS = 16, /* Words that pattern_matches processes. */
+    WORK_SEARCH_OPS = 2,   /* Operations that delete_simulate_range examines. */
+};
+
+enum {
+    /* A NOT_EXPENSIVE transaction may read this much, plus an allowance for each operation. */
+    ORDINARY_READ_BYTES = 1024 * 1024,
+    /* The gets and lists of a MODERATELY_EXPENSIVE transaction may return this much. */
+    MODERATE_RESULT_BYTES = 1024 * 1024,
 };
 
 /* A put searches this many earlier operations for one that has already authorized its lease.  If it

@@ -155,6 +155,6 @@ enum err delete_plan(const struct operation_context *ctx)
     const struct lease *lease = statemachine_lease(ctx->sm, ctx->command->lease.id);
     /* statemachine_lease does not find own leases (own_leases.h), so count 1 for NULL. */
     uint64_t n_keys = lease != NULL ? lease->n_keys : 1;
-    enum err err = operation_count_read(ctx, (1 + WORK_ITEM) * n_keys);
+    enum err err = operation_count_read(ctx, WORK_ROW * n_keys);
     return err == OK ? count_deletes(ctx, n_keys) : err;
 }

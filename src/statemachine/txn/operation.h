@@ -61,7 +61,7 @@ static inline enum err operation_count_read(const struct operation_context *ctx,
 
 static inline enum err operation_count_key(const struct operation_context *ctx, struct slice key)
 {
-    return operation_count_read(ctx, 1 + WORK_ITEM + key_extra_work(key));
+    return operation_count_read(ctx, WORK_ROW + key_extra_work(key));
 }
 
 /* Reads the value of `version`, and counts it toward the transaction's read limit.  Does nothing if

@@ -73,11 +73,10 @@ size_t program_state_bytes(const struct program_state *program)
 }
 
 /* Returns how much estimated processor time (work.h) a transaction may spend on reading in the
- * lowest cost class, NOT_EXPENSIVE (enum write_cost).  That is enough to read PAGE_BYTES_MAX bytes
- * of results, plus a small allowance for each operation. */
+ * lowest cost class, NOT_EXPENSIVE (enum write_cost). */
 static int64_t ordinary_read_max(const struct command *command)
 {
-    enum { FIXED = PAGE_BYTES_MAX / WORK_READ_BYTES, PER_OP = 1 + WORK_ITEM + WORK_LOOKUP };
+    enum { FIXED = ORDINARY_READ_BYTES / WORK_READ_BYTES, PER_OP = WORK_ROW + WORK_LOOKUP };
     uint64_t work = FIXED;
     for (uint32_t i = 0; i < command->n; i++)
         work += PER_OP + command->ops[i].value.size / WORK_READ_BYTES;
