@@ -56,7 +56,7 @@ def second_page(f):
 
 
 def replacement(f):
-    return {"path": {"member": f.learner()}, "query": {"force": "1"}, "body": {"raft_addr": "127.0.0.1:2"}}
+    return {"path": {"member": f.learner()}, "query": {"force": "0"}, "body": {"raft_addr": "127.0.0.1:2"}}
 
 
 REST = {

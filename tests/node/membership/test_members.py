@@ -272,6 +272,8 @@ class Members(unittest.TestCase):
             # Nothing overrides the refusal.
             self.assertEqual(leader.request("DELETE", f"/cluster/members/{other.name}?force").code(), "bad_request")
             self.assertIn("--force is only for", command(cluster, "member", "remove", other.name, "--force")[1])
+            status, output = command(cluster, "member", "replace", dead_id, "127.0.0.1:2", "--force")
+            self.assertIn("force is only for a replacement by an existing member", output)
             # The advice works: first the dead one, then the other.
             status, output = command(cluster, "member", "remove", other.name)
             self.assertNotEqual(status, 0)

@@ -467,6 +467,10 @@ static bool read_replace(struct call *call, struct cJSON **tree, struct problem 
         return problem_set(problem, ERR_BAD_REQUEST,
                            "{\"to\": a member} or {\"raft_addr\": where a new one will start}",
                            "the body must specify exactly one replacement");
+    if (values[REPLACE_RAFT_ADDR].present && change->force)
+        return problem_set(problem, ERR_BAD_REQUEST,
+                           "omit it; a new member gets its vote when it has caught up",
+                           "force is only for a replacement by an existing member");
     if (values[REPLACE_RAFT_ADDR].present)
         return read_address(&values[REPLACE_RAFT_ADDR], change, problem);
     const struct member_query successor = { .text = values[REPLACE_TO].text,
