@@ -245,6 +245,24 @@ TEST(a_short_wait_on_a_follower_gets_a_turn)
     cluster_free(cluster);
 }
 
+/* A job comes and goes in one entry, while the follower is full of writes that were lost on their
+ * way. */
+TEST(a_failed_request_for_a_turn_costs_only_one_waiter)
+{
+    static struct request waiters[3], lost[PROPOSALS_MAX];
+    start(27);
+    for (uint32_t i = 0; i < 3; i++)
+        submit(&waiters[i], follower, BATCH(POP), LONG_MS);
+    write_and_settle(BATCH(on_key(KV_SET, "x")));
+    cluster_link(cluster, follower, leader, false);
+    for (uint32_t i = 0; i < PROPOSALS_MAX; i++)
+        submit(&lost[i], follower, BATCH(on_key(KV_SET, "x")), 0);
+    write_and_settle(BATCH(APPEND, POP));
+    ck_assert_int_eq(await(&waiters[0]), ERR_OVERLOADED);
+    ck_assert_uint_eq(count_done(waiters, 3), 1);
+    cluster_free(cluster);
+}
+
 /* A waiter that only reads is never forwarded, so it cannot get its node a turn.  The follower
  * sees the first job, but its read comes too late. */
 TEST(a_waiter_that_only_reads_does_not_starve_the_writes_behind_it)

@@ -45,7 +45,8 @@ enum {
      * That limits the scans' share of the processor time. */
     SCANNED_PER_MS = 64,
     /* A follower that applies several entries at once may never see that a condition was true.  So
-     * after a change, it asks the leader for a turn, but at most this often. */
+     * after a change, it asks the leader for a turn.  A queue that was not served then waits this
+     * long before it asks again. */
     ASK_FOR_TURN_MS = 1000,
     /* When a condition comes true, the writes that waited for it wake up and are executed.  There
      * may be far more of them than the node's write queues can hold.  So limit the number and total
@@ -124,8 +125,10 @@ struct wait_queue {
     uint64_t min_revision;
 
     uint64_t checksum; /* Names the condition in `turns`. */
-    /* On a follower, the time from which it asks for a turn even if the condition seems false.  It
-     * is UINT64_MAX at the first test of the condition, before which no change can be missed. */
+    /* False until the first test of the condition has been acted on.  Before that, this node has
+     * missed no change, and asking for a turn would cost a forwarded write for every idle poll. */
+    bool may_have_missed;
+    /* On a follower, the time from which it asks for a turn even if the condition seems false. */
     uint64_t ask_ms;
     /* On the leader, the time until which it waits for the follower whose turn it is, or 0.  The
      * queue is in the list `holding` meanwhile. */
@@ -239,7 +242,6 @@ static struct wait_queue *queue_for(struct node *node, struct wait_condition con
     queue->monitor.condition = condition;
     queue->monitor.on_change = on_monitor_change;
     queue->checksum = checksum(condition.write_checksum, blob_slice(condition.query));
-    queue->ask_ms = UINT64_MAX;
     struct wait_queue *existing = RB_INSERT(queue_tree, &node->waiters->queues, queue);
     if (existing == NULL)
         return queue;
@@ -370,8 +372,9 @@ static void queue_on_attempt_done(struct wait_queue *queue, const struct waiter 
     else
         queue->n_completed++;
     /* A node that has been served has left the leader's line.  A refused write has joined the
-     * line, but a read has not. */
-    if (!lost_race)
+     * line, but a read has not.  After an error, asking again at once would fail the next waiter
+     * too. */
+    if (!lost_race && op->write.result != NULL)
         queue->ask_ms = 0;
     else if (!waiter->is_readonly)
         queue->ask_ms = node_now(queue->monitor.node) + ASK_FOR_TURN_MS;
@@ -528,8 +531,8 @@ static void refuse_forwarded(struct node *node, struct wait_queue *queue)
  * condition seems false.  The leader refuses the write, and gives this node a later turn. */
 static bool should_ask_for_turn(struct node *node, struct wait_queue *queue)
 {
-    return node->role != RAFT_LEADER && node->leader != 0 && node_now(node) >= queue->ask_ms &&
-           queue->n_forwarded == 0 && queue->n_writers > 0;
+    return node->role != RAFT_LEADER && node->leader != 0 && queue->may_have_missed &&
+           node_now(node) >= queue->ask_ms && queue->n_writers > 0;
 }
 
 /* Skips the waiters that only read, because their attempts never reach the leader's queue. */
@@ -542,13 +545,6 @@ static void ask_for_turn(struct node *node, struct wait_queue *queue)
     }
     wait_monitor_forget(&queue->monitor);
     attempt(waiter);
-}
-
-static void watch_condition(struct wait_queue *queue)
-{
-    if (queue->ask_ms == UINT64_MAX)
-        queue->ask_ms = 0;
-    wait_monitor_watch(&queue->monitor);
 }
 
 static void advance_queue(struct node *node, struct wait_queue *queue)
@@ -577,6 +573,7 @@ static void advance_queue(struct node *node, struct wait_queue *queue)
         wait_monitor_test(monitor, queue->min_revision, first->op->client);
     } else if (monitor->state == MONITOR_READY) {
         begin_round(node, queue);
+        queue->may_have_missed = true;
     } else if (monitor->state == MONITOR_NOT_READY) {
         queue->n_completed = 0;
         stop_holding(node->waiters, queue);
@@ -584,7 +581,8 @@ static void advance_queue(struct node *node, struct wait_queue *queue)
         if (should_ask_for_turn(node, queue))
             ask_for_turn(node, queue);
         else if (!RB_EMPTY(&queue->waiters))
-            watch_condition(queue);
+            wait_monitor_watch(monitor);
+        queue->may_have_missed = true;
     } else {
         fail(first, monitor->err);
     }
