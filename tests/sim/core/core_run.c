@@ -590,7 +590,7 @@ static void restart_minority(struct core_world *w)
     w->minority = 0;
 }
 
-/* False: the only copy of a marked entry was on the lost disk. */
+/* False: the lost disk had the only copy of a marked entry, or no majority is left without it. */
 static bool must_converge(struct core_world *w, const char *when)
 {
     uint64_t allowed_us = timeouts_us(w, LIVENESS_TIMEOUTS) + catch_up_us(w), end;
@@ -608,6 +608,10 @@ static bool must_converge(struct core_world *w, const char *when)
             restart_minority(w);
             end = w->now_us + allowed_us + catch_up_us(w);
         }
+        /* A first entry that was still on its way at the healing may have recorded the lost disk.
+         */
+        if (w->now_us >= end && !core_do_without_wiped(w))
+            return false;
         MUST(w->now_us < end, "I13: not converged within ten election timeouts %s", when);
         run_next_event(w);
     }
