@@ -28,7 +28,8 @@ bool may_campaign(const struct raft *r)
     if (r->stateless || r->config.witness)
         return false;
     bool is_eligible = slot_is_voter(r, r->self) || members_self_is_leaving(r);
-    bool has_lost_disk = members_have_other_incarnation(r, r->config.self, r->config.incarnation);
+    bool has_lost_disk =
+        members_have_other_incarnation(&r->members, r->config.self, r->config.incarnation);
     bool has_numbers_left = r->term < RAFT_NUMBER_MAX && r->log.last < RAFT_NUMBER_MAX;
     return is_eligible && !has_lost_disk && !r->stalled && has_numbers_left;
 }

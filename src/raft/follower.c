@@ -163,9 +163,23 @@ void learn_commit(struct raft *r, struct raft_position committed)
     commit_reported_entry(r);
 }
 
+/* Returns true if `msg` has the first entry of a new cluster, which is not committed yet, and
+ * records a disk that this server has lost since it voted.  If this server stored the only copy of
+ * that entry, nobody could be elected: it would neither campaign nor vote for an empty log. */
+static bool is_for_lost_disk(const struct raft *r, const struct raft_msg *msg,
+                             const struct raft_entry *entries)
+{
+    return members_bootstrapping(r) && msg->append.commit == 0 && msg->append.n > 0 &&
+           entries[0].kind == RAFT_MEMBERS &&
+           members_have_other_incarnation(entries[0].members, r->config.self,
+                                          r->config.incarnation);
+}
+
 void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_entry *entries)
 {
     follow_leader(r, msg->from);
+    if (is_for_lost_disk(r, msg, entries))
+        return;
     if (!prev_matches(r, msg)) {
         append_refuse(r, msg);
         return;

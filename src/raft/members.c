@@ -90,11 +90,11 @@ bool members_bootstrapping(const struct raft *r)
     return r->members.bootstrapping && r->log.last == r->log.base && r->mark.index == 0;
 }
 
-bool members_have_other_incarnation(const struct raft *r, raft_id id, raft_incarnation incarnation)
+bool members_have_other_incarnation(const struct raft_members *m, raft_id id,
+                                    raft_incarnation incarnation)
 {
-    uint32_t i = members_find(&r->members, id);
-    return i < r->members.n && r->members.at[i].incarnation != 0 &&
-           r->members.at[i].incarnation != incarnation;
+    uint32_t i = members_find(m, id);
+    return i < m->n && m->at[i].incarnation != 0 && m->at[i].incarnation != incarnation;
 }
 
 bool members_self_is_leaving(const struct raft *r)

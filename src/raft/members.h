@@ -29,9 +29,10 @@ bool raft_is_only_voter(const struct raft *r);
  * leader yet. */
 bool members_bootstrapping(const struct raft *r);
 
-/* Returns true if `id` is a member, and the configuration records a data directory id for it that
- * differs from `incarnation`.  That means that the member has lost its disk. */
-bool members_have_other_incarnation(const struct raft *r, raft_id id, raft_incarnation incarnation);
+/* Returns true if `id` is a member, and the configuration `m` records a data directory id for it
+ * that differs from `incarnation`.  That means that the member has lost its disk. */
+bool members_have_other_incarnation(const struct raft_members *m, raft_id id,
+                                    raft_incarnation incarnation);
 
 /* Returns true if the latest configuration takes away this server's vote, and is not yet known
  * to be committed. */

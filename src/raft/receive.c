@@ -122,7 +122,7 @@ static bool is_non_member_reply(const struct raft *r, const struct raft_msg *msg
         return false;
     /* A server that has lost its disk keeps its id, but no longer counts as that member.  It is
      * recognized by its new incarnation. */
-    if (members_have_other_incarnation(r, msg->from, msg->incarnation))
+    if (members_have_other_incarnation(&r->members, msg->from, msg->incarnation))
         return true;
     uint32_t slot = raft_slot(r, msg->from);
     if (slot < r->members.n || slot == r->self)

@@ -205,6 +205,23 @@ TEST(a_server_that_lost_its_disk_never_campaigns)
     fixture_fini(&f);
 }
 
+/* The first leader may still lose the entry, and then needs this server's vote again. */
+LOOP_TEST(an_uncommitted_first_entry_is_stored_only_on_the_disk_that_it_records, 0, 2)
+{
+    bool has_lost_disk = _i == 1;
+    begin(3);
+    struct raft_members first = fixture_members("1v 2v 3v");
+    for (uint32_t i = 0; i < first.n; i++)
+        first.at[i].incarnation = (has_lost_disk ? OTHER : INCARNATION) + first.at[i].id;
+    f.carried = &first;
+    fixture_append(&f, 2, 1, 0, 0, TERMS(1), 0);
+    fixture_persist(&f);
+    fixture_tick(&f, 500);
+    fixture_vote(&f, 3, 5, 0, 0);
+    ck_assert(fixture_sent(&f, RAFT_VOTE_REPLY, 3)->vote_reply.granted == has_lost_disk);
+    fixture_fini(&f);
+}
+
 /* The candidate may have led this very term, and have lost its disk since. */
 TEST(a_vote_is_not_repeated_during_bootstrap)
 {
