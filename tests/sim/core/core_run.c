@@ -608,11 +608,13 @@ static bool must_converge(struct core_world *w, const char *when)
             restart_minority(w);
             end = w->now_us + allowed_us + catch_up_us(w);
         }
-        /* A first entry that was still on its way at the healing may have recorded the lost disk.
-         */
-        if (w->now_us >= end && !core_do_without_wiped(w))
-            return false;
-        MUST(w->now_us < end, "I13: not converged within ten election timeouts %s", when);
+        if (w->now_us >= end) {
+            /* A first entry that arrived after the healing may have recorded the lost disk. */
+            if (!core_do_without_wiped(w))
+                return false;
+            MUST(converged(w), "I13: not converged within ten election timeouts %s", when);
+            break;
+        }
         run_next_event(w);
     }
     return true;
