@@ -13,6 +13,7 @@
 #include <raft/raft_state.h>
 #include <raft/raft_terms.h>
 #include <raft/raft_update.h>
+#include <raft/read_index.h>
 #include <raft/replication.h>
 #include <raft/role.h>
 
@@ -150,6 +151,9 @@ static void append_members(struct raft *r, const struct raft_members *members)
     r->quorum_timer_start = r->now;
     replicate_to_self(r);
     replicate_to_all(r);
+    /* A waiting read may have a majority now.  If this server is the only voter, no reply will come
+     * that could release it. */
+    read_release(r);
 }
 
 /* Appends the first log entry of a new cluster, which holds its configuration.  All initial members

@@ -5,9 +5,8 @@
  * it was still the leader after the read arrived.  So the noted index covers every write that was
  * committed before the read arrived.
  *
- * The configuration may change during a read.  The majority is then counted in the configuration
- * that is in use when the replies arrive.  docs/internals/RAFT.md, "Reads", proves that this is
- * safe. */
+ * The configuration may change during a read.  The majority is then counted again, in the new
+ * configuration.  docs/internals/RAFT.md, "Reads", proves that this is safe. */
 #include <raft/read_index.h>
 
 #include <base/panic.h>

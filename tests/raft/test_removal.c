@@ -361,6 +361,19 @@ TEST(read_index_quorums_use_the_current_configuration)
     fixture_fini(&f);
 }
 
+TEST(a_read_ends_when_the_leader_becomes_the_only_voter)
+{
+    fixture_lead(&f, "1v 2v");
+    fixture_change(&f, "1v");
+    fixture_read(&f, 7);
+    ck_assert_uint_eq(f.u.n_reads, 0);
+    persist_and_accept(2, 0, 3); /* 2 never answers the heartbeat */
+    fixture_must_use(&f, "1v", 4);
+    ck_assert_uint_eq(f.u.n_reads, 1);
+    ck_assert(f.u.reads[0].ok);
+    fixture_fini(&f);
+}
+
 TEST(reads_fail_when_the_leader_is_removed)
 {
     fixture_lead(&f, "1v 2v 3v");

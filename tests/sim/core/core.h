@@ -73,6 +73,7 @@ struct core_node {
     raft_id id;
     bool up, paused;
     uint32_t boot_id; /* events from earlier boots are ignored */
+    uint32_t n_open_reads;
     struct raft *raft;
     struct raft_config config;
     struct sim_clock clock;

@@ -392,16 +392,19 @@ enum raft_status core_propose(struct core_world *w, uint32_t node, uint32_t n)
 
 enum raft_status core_read(struct core_world *w, uint32_t node)
 {
-    const struct core_node *n = w->node[node];
+    struct core_node *n = w->node[node];
     struct raft_event event = { .type = RAFT_READ };
     event.read.tag = w->n_reads++;
     w->read[event.read.tag].open = true;
     w->read[event.read.tag].floor = w->committed;
     bool early =
         n->update.role == RAFT_LEADER && raft_term_at(n->raft, n->update.commit) != n->update.term;
+    n->n_open_reads++;
     enum raft_status status = core_world_handle(w, node, &event, NULL);
-    if (status != RAFT_OK)
+    if (status != RAFT_OK) {
         w->read[event.read.tag].open = false;
+        n->n_open_reads--;
+    }
     w->coverage[CORE_READS_EARLY] += early && status == RAFT_OK;
     return status;
 }
@@ -476,6 +479,7 @@ void core_restart(struct core_world *w, uint32_t node, raft_index applied)
     raft_init(n->raft, &n->config, &boot, core_now(w, node));
     n->issued = n->durable = 0;
     n->installed = 0;
+    n->n_open_reads = 0;
     n->update.what = n->update.n_msgs = n->update.n_reads = 0;
     n->update.term = n->disk_term;
     n->update.vote = n->disk_vote;

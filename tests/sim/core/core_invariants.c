@@ -173,7 +173,7 @@ static void check_progress(const struct core_world *w, const struct core_node *n
     }
 }
 
-static void check_reads(struct core_world *w, const struct core_node *n)
+static void check_reads(struct core_world *w, struct core_node *n)
 {
     for (uint32_t i = 0; i < n->update.n_reads; i++) {
         const struct raft_read *read = &n->update.reads[i];
@@ -184,6 +184,12 @@ static void check_reads(struct core_world *w, const struct core_node *n)
              "I8: a read may be served at %" PRIu64 " though %" PRIu64 " was committed",
              read->index, w->read[read->tag].floor);
     }
+    n->n_open_reads -= n->update.n_reads;
+    bool leads_alone = n->update.role == RAFT_LEADER &&
+                       core_all_voters(core_config(w, n)) == 1u << core_slot(n->id);
+    bool knows_commit = raft_term_at(n->raft, n->update.commit) == n->update.term;
+    MUST(!leads_alone || !knows_commit || n->n_open_reads == 0,
+         "I13: the only voter lets a read wait");
 }
 
 void core_check_event(struct core_world *w, struct core_node *n, raft_term term, raft_id vote,
