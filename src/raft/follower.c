@@ -169,7 +169,7 @@ void learn_commit(struct raft *r, struct raft_position committed)
 static bool is_for_lost_disk(const struct raft *r, const struct raft_msg *msg,
                              const struct raft_entry *entries)
 {
-    return members_bootstrapping(r) && msg->append.commit == 0 && msg->append.n > 0 &&
+    return members_bootstrapping(r) && msg->append.commit <= r->log.base && msg->append.n > 0 &&
            entries[0].kind == RAFT_MEMBERS &&
            members_have_other_incarnation(entries[0].members, r->config.self,
                                           r->config.incarnation);

@@ -206,18 +206,24 @@ TEST(a_server_that_lost_its_disk_never_campaigns)
 }
 
 /* The first leader may still lose the entry, and then needs this server's vote again. */
-LOOP_TEST(an_uncommitted_first_entry_is_stored_only_on_the_disk_that_it_records, 0, 2)
+LOOP_TEST(an_uncommitted_first_entry_is_stored_only_on_the_disk_that_it_records, 0, 4)
 {
-    bool has_lost_disk = _i == 1;
-    begin(3);
+    bool has_lost_disk = _i % 2 == 1;
+    /* The log of a restored cluster begins after the backup's index. */
+    raft_index base = _i < 2 ? 0 : 9;
+    raft_term base_term = _i < 2 ? 0 : 1;
+    fixture_init(&f, 3, 0);
+    f.members.bootstrapping = true;
+    f.config.incarnation = INCARNATION + FIXTURE_SELF;
+    fixture_boot_compacted(&f, base_term, base, base_term, base, NO_TERMS);
     struct raft_members first = fixture_members("1v 2v 3v");
     for (uint32_t i = 0; i < first.n; i++)
         first.at[i].incarnation = (has_lost_disk ? OTHER : INCARNATION) + first.at[i].id;
     f.carried = &first;
-    fixture_append(&f, 2, 1, 0, 0, TERMS(1), 0);
+    fixture_append(&f, 2, 2, base, base_term, TERMS(2), base);
     fixture_persist(&f);
     fixture_tick(&f, 500);
-    fixture_vote(&f, 3, 5, 0, 0);
+    fixture_vote(&f, 3, 5, base, base_term);
     ck_assert(fixture_sent(&f, RAFT_VOTE_REPLY, 3)->vote_reply.granted == has_lost_disk);
     fixture_fini(&f);
 }
