@@ -459,8 +459,7 @@ void digest_applied(struct node *node)
 
 uint64_t digest_deadline(const struct node *node)
 {
-    bool leads = node->role == RAFT_LEADER && node->n_peers > 0;
-    return leads ? node->digests->due_ms : UINT64_MAX;
+    return node->role == RAFT_LEADER ? node->digests->due_ms : UINT64_MAX;
 }
 
 static bool round_is_due(const struct node *node, uint64_t now_ms)
@@ -477,7 +476,7 @@ bool digest_run(struct node *node, uint64_t now_ms)
     struct digests *d = node->digests;
     bool changed = d->changed;
     d->changed = false;
-    bool leads = node->role == RAFT_LEADER && node->n_peers > 0;
+    bool leads = node->role == RAFT_LEADER;
     bool due = leads && now_ms >= d->due_ms;
     if (leads && changed && d->round_term == node->term)
         decide(node);

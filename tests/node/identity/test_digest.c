@@ -299,6 +299,18 @@ TEST(neither_of_two_nodes_serves_if_their_state_digests_differ)
     witnesses = 0;
 }
 
+/* A node is in this state if it restarts just after the member that disagreed has been removed. */
+TEST(an_undecided_node_without_peers_serves_again)
+{
+    uint32_t only;
+    struct cluster *cluster = with_data(1, 7, &only);
+    digest_contradicted(cluster_node(cluster, only), 1);
+    refuses_clients(cluster, only);
+    await_divergence(cluster, only, DIVERGENCE_NONE);
+    serves(cluster, only);
+    cluster_free(cluster);
+}
+
 /* Two of three differ, the third is down: no node serves until a digest has a majority. */
 TEST(a_restarted_member_decides_which_state_digest_has_a_majority)
 {
