@@ -621,6 +621,10 @@ static bool is_obsolete(const struct node *node, uint64_t now)
 
 static uint64_t progress_timeout_ms(const struct node *node)
 {
+    /* A node that has lost its state does not repeat an unanswered request, but asks the next peer.
+     * The silent one may be down, or a witness. */
+    if (node->modes.stateless && node->fetch->phase == OPENING)
+        return timeouts_ms(node, RETRY_TIMEOUTS);
     bool is_old_leader = node->leader != 0 && node->leader != node->fetch->from;
     return timeouts_ms(node, is_old_leader ? OLD_LEADER_TIMEOUTS : NO_PROGRESS_TIMEOUTS);
 }

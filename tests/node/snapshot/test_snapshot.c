@@ -610,6 +610,26 @@ TEST(a_repair_succeeds_although_both_senders_have_a_damaged_snapshot)
     cluster_free(cluster);
 }
 
+/* A witness never answers, and a node without a state cannot know who is one. */
+TEST(a_repair_asks_a_silent_peer_only_once)
+{
+    enum { ELECTION_TIMEOUT_MS = 300 };
+    for (uint32_t silent = 1; silent <= 2; silent++) {
+        struct cluster *cluster = new_cluster(3, 59, 0);
+        must_write(cluster, must_lead(cluster), 0, 50);
+        cluster_run(cluster, 2000);
+        uint32_t damaged = 0;
+        cluster_crash(cluster, damaged, 0);
+        struct memory_disk *disk = cluster_disk(cluster, damaged);
+        ck_assert(memory_disk_corrupt_state(disk, TABLE_KEYS, slice_text("k1"), 0));
+        ck_assert(memory_disk_check(disk));
+        cluster_crash(cluster, silent, 0);
+        cluster_restart(cluster, damaged);
+        ck_assert(cluster_run_until(cluster, is_fetching, &damaged, 5 * ELECTION_TIMEOUT_MS));
+        cluster_free(cluster);
+    }
+}
+
 /* B54 */
 TEST(a_corrupt_snapshot_is_refused_and_fetched_again)
 {
