@@ -582,6 +582,14 @@ TEST(no_snapshot_is_made_of_an_empty_state)
     cluster_free(cluster);
 }
 
+static void crash_with_damaged_state(struct cluster *cluster, uint32_t node)
+{
+    cluster_crash(cluster, node, 0);
+    struct memory_disk *disk = cluster_disk(cluster, node);
+    ck_assert(memory_disk_corrupt_state(disk, TABLE_KEYS, slice_text("k1"), 0));
+    ck_assert(memory_disk_check(disk));
+}
+
 /* A node without a state asks its peers in turn, and must name each peer's own damaged snapshot. */
 TEST(a_repair_succeeds_although_both_senders_have_a_damaged_snapshot)
 {
@@ -589,10 +597,7 @@ TEST(a_repair_succeeds_although_both_senders_have_a_damaged_snapshot)
     uint32_t leader = must_lead(cluster), damaged = (leader + 1) % 3;
     must_write(cluster, leader, 0, 50);
     cluster_run(cluster, 2000);
-    cluster_crash(cluster, damaged, 0);
-    struct memory_disk *disk = cluster_disk(cluster, damaged);
-    ck_assert(memory_disk_corrupt_state(disk, TABLE_KEYS, slice_text("k1"), 0));
-    ck_assert(memory_disk_check(disk));
+    crash_with_damaged_state(cluster, damaged);
     struct frame request = { .type = FRAME_SNAPSHOT_OPEN, .request = 1 };
     for (uint32_t i = 1; i <= 2; i++) {
         uint32_t sender = (damaged + i) % 3;
@@ -619,10 +624,7 @@ TEST(a_repair_asks_a_silent_peer_only_once)
         must_write(cluster, must_lead(cluster), 0, 50);
         cluster_run(cluster, 2000);
         uint32_t damaged = 0;
-        cluster_crash(cluster, damaged, 0);
-        struct memory_disk *disk = cluster_disk(cluster, damaged);
-        ck_assert(memory_disk_corrupt_state(disk, TABLE_KEYS, slice_text("k1"), 0));
-        ck_assert(memory_disk_check(disk));
+        crash_with_damaged_state(cluster, damaged);
         cluster_crash(cluster, silent, 0);
         cluster_restart(cluster, damaged);
         ck_assert(cluster_run_until(cluster, is_fetching, &damaged, 5 * ELECTION_TIMEOUT_MS));
