@@ -220,7 +220,7 @@ class Playbook(MachineTest):
 
     def test_it_refuses_what_needs_an_operator_and_works_after_the_guide(self):
         self.interrupt_at("Note that the node is up to date")
-        # The playbook does not wait for that, and it would change the node's fingerprint later.
+        # The playbook starts the node without waiting.  A start that ended later would change its fingerprint.
         wait_for("the first node reports that it has started", lambda: self.nodes[0].show("ActiveState") == "active")
         self.operator.paste("rm -r ~/cluster-secrets")
         self.operator.follow(PRODUCTION, "If the secrets are lost", replace={" 10.0.0.2 10.0.0.3 10.0.0.9": ""})
