@@ -529,6 +529,10 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
              * again. */
             if (receiver->snapshot == before.snapshot)
                 receiver->number = before.number;
+            /* Creating a snapshot can take long, and a node that repairs its state would take
+             * silence as a reason to ask another peer. */
+            if (receiver->opening)
+                reply_retry_later(node, from, frame->request, SNAPSHOT_CREATING_MS);
             return;
         }
         *receiver = (struct receiver){ 0 };

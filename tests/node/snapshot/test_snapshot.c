@@ -632,6 +632,26 @@ TEST(a_repair_asks_a_silent_peer_only_once)
     }
 }
 
+/* Otherwise every member would copy its state, and the first copies could expire unread. */
+TEST(a_repair_stays_with_a_peer_that_is_slow_to_create_the_snapshot)
+{
+    struct cluster *cluster = new_cluster(3, 59, 0);
+    uint32_t leader = must_lead(cluster), damaged = (leader + 1) % 3, other = (leader + 2) % 3;
+    must_write(cluster, leader, 0, 50);
+    cluster_run(cluster, 2000);
+    crash_with_damaged_state(cluster, damaged);
+    cluster_hold_disk(cluster, leader, true);
+    cluster_hold_disk(cluster, other, true);
+    cluster_restart(cluster, damaged);
+    cluster_run(cluster, 3000);
+    cluster_hold_disk(cluster, leader, false);
+    cluster_hold_disk(cluster, other, false);
+    run_into_the_fetch(cluster, damaged);
+    ck_assert_uint_eq(
+        stats_of(cluster, leader).snapshot_copies + stats_of(cluster, other).snapshot_copies, 1);
+    cluster_free(cluster);
+}
+
 /* B54 */
 TEST(a_corrupt_snapshot_is_refused_and_fetched_again)
 {
