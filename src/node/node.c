@@ -309,15 +309,10 @@ static void on_barrier_passed(struct node *node, struct op *op)
 }
 
 /* Returns an error if the node must refuse this request at once, and otherwise OK.  Status requests
- * pass, because clients need them to learn why other requests fail.  But a node without its state
- * knows no identities, and must not tell a client that its valid credential is wrong. */
+ * pass, because clients need them to learn why other requests fail. */
 static enum err client_refusal(const struct node *node, const struct op *op)
 {
-    enum credential_kind kind = op->credential.kind;
-    bool is_status = op->type == OP_STATUS || op->type == OP_INFO || op->type == OP_SCAN_WATCHES;
-    bool needs_stored_identity =
-        op->need.identity && (kind == CREDENTIAL_TOKEN || kind == CREDENTIAL_CERTIFICATE);
-    if (is_status && !(needs_stored_identity && node->modes.stateless))
+    if (op->type == OP_STATUS || op->type == OP_INFO || op->type == OP_SCAN_WATCHES)
         return OK;
     return serving_refusal(node, op->type == OP_CHANGE ? GATE_MEMBER_CHANGE : GATE_CLIENT);
 }

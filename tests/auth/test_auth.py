@@ -261,6 +261,60 @@ class Revocation(unittest.TestCase):
                     self.assertIn(response.status, (401, 429), (i, node.name, response))
 
 
+class NewToken(unittest.TestCase):
+    """A node that has not yet applied a token must not call it invalid, because clients then give up."""
+
+    def setUp(self):
+        self.cluster = Cluster(3, environment=PATIENT)
+        self.cluster.extra, self.cluster.token = root_file(self.cluster), ROOT
+        self.leader = self.enterContext(self.cluster).wait_ready()
+        self.node, self.other = self.cluster.followers()
+        make_role(self.leader, "app", {"prefix": "", "access": "write"})
+
+    def expect_new_tokens_to_work(self, name, prepare):
+        paths = "/status", "/health", "/kv", "/kv?consistency=stale", "/v3/maintenance/status", "/v3/kv/range"
+        for i, path in enumerate(paths * 2):
+            body = {"/v3/maintenance/status": "{}", "/v3/kv/range": '{"key":"eA==","serializable":true}'}.get(path)
+            prepare()
+            with contextlib.closing(self.node.connect()) as connection:
+                connection.request("GET", "/livez")
+                # The node finds the request and the token's entry at the same moment.
+                self.node.pause()
+                token = make_token(self.leader, f"{name}-{i}", "app")
+                connection.http.request("POST" if body else "GET", path, body, token)
+                self.node.resume()
+                self.assertEqual(connection.http.getresponse().status, 200, (name, path))
+
+    def test_a_follower_catches_up_first_also_for_an_address_that_is_locked_out(self):
+        def is_locked_out():
+            return self.node.request("GET", "/status", None, {"Authorization": "Bearer 0123-guess"}).status == 429
+
+        self.expect_new_tokens_to_work("open", lambda: None)
+        self.expect_new_tokens_to_work("locked", lambda: wait_for("the address is locked out", is_locked_out))
+
+    def test_a_node_that_cannot_serve_sends_the_client_elsewhere(self):
+        self.node.kill()
+        token = make_token(self.leader, "new", "app")
+        self.leader.kill()
+        self.other.kill()
+        self.node.start()
+        wait_for("the node answers", self.node.status)
+        # So many wrong tokens would lock this address out.
+        for path in ["/status", "/cluster/info", "/kv/a?consistency=stale", "/health"] * 25:
+            response = self.node.request("GET", path, headers=token)
+            self.assertEqual(response.status, 503, path)
+            self.assertIn("this node knows no leader, so it cannot tell", response.json()["error"]["message"])
+        for method in "Status", "Watch":
+            (code, message), _ = etcd_auth.by_grpc(self.node, method, token["Authorization"], {})
+            self.assertEqual(code, 14, (method, message))
+
+        self.other.start()
+        wait_for("the node is ready", lambda: self.node.request("GET", "/readyz").status == 200)
+        self.assertEqual(self.node.request("GET", "/status", headers=token).status, 200)
+        wrong = {"Authorization": token["Authorization"][:-8] + "AAAAAAAA"}
+        self.assertEqual(self.node.request("GET", "/status", headers=wrong).status, 401)
+
+
 class RootTokenRotation(unittest.TestCase):
     def test_a_watch_ends_with_its_root_token(self):
         cluster = Cluster(1, environment=PATIENT)

@@ -1,4 +1,5 @@
-"""Polls the revision at each address. It must never go backwards, whatever happens to the node.
+"""Polls the revision at each address. It must never go backwards, whatever happens to the node. Nor may a node
+call the clients' token invalid.
 
 The header of etcd's Status also counts the writes that the node has answered but not yet applied. So it may be ahead of
 the others.
@@ -44,8 +45,12 @@ class Revisions(Checker):
             except (OSError, http.client.HTTPException):
                 connection.close()
                 continue
+            if asked.witness or self.cluster.slots[node.number].witness:
+                continue
+            if response.status == 401:
+                self.problems.append(f"{path} at {node.http_addr} calls a valid token invalid")
             revision = revision_of(response) if response.status == 200 else None
-            if revision is None or asked.witness or self.cluster.slots[node.number].witness:
+            if revision is None:
                 continue
             self.observed += 1
             highest = max(applied, answered) if path == ETCD_STATUS else applied

@@ -24,6 +24,8 @@
 #include <base/overload.h>
 #include <base/slice.h>
 #include <http/http.h>
+#include <node/node.h>
+#include <node/obstacle.h>
 #include <node/op.h>
 #include <wire/command/command_result.h>
 
@@ -205,20 +207,22 @@ static void on_authorized(struct call *call)
         call->route->handle(call);
 }
 
-/* Call this after a request has failed authentication.  If the request may continue anonymously,
- * marks the call as anonymous and returns true.  That requires a route that serves anonymous
- * clients (NEEDS_OPTIONAL).  A call gets this second chance only once. */
-static bool admit_anonymous(struct call *call)
+/* Returns true if a request that has failed authentication may continue anonymously.  That requires
+ * a route that serves anonymous clients (NEEDS_OPTIONAL).  A call gets this chance only once. */
+static bool may_be_anonymous(const struct call *call)
 {
     if (call->route == NULL || call->route->needs != NEEDS_OPTIONAL || call->is_anonymous)
         return false;
-    /* Authentication has failed, so if the request has a token, that token is wrong. */
-    bool is_rest_with_wrong_token =
-        !is_etcd_call(call) && http_request_header(call->http, "Authorization") != NULL;
     /* Do not treat a REST request with a wrong token as anonymous.  A client could then keep
      * guessing tokens without being locked out (status 429).  An etcd call may pass here, because
      * its handler refuses the wrong token itself. */
-    if (is_rest_with_wrong_token)
+    return is_etcd_call(call) || http_request_header(call->http, "Authorization") == NULL;
+}
+
+/* Marks the call as anonymous and returns true, if may_be_anonymous allows it. */
+static bool admit_anonymous(struct call *call)
+{
+    if (!may_be_anonymous(call))
         return false;
     call->is_anonymous = true;
     /* Anonymous access stays open to an address that is locked out for sending wrong tokens.  So
@@ -240,20 +244,36 @@ static bool is_locked_out(struct call *call)
     return admission_lockout_ms(admission, address, call_now_ms(call)) > 0;
 }
 
-/* Gives an etcd Watch a second try after its credential was rejected: waits until this node has
- * caught up with the leader, and then checks the credential again.  Returns true if it has started
- * the second try.
+/* Gives a request a second try if call_dispatch has checked its credential only against this node's
+ * state: catches up with the leader, and then checks again.  Returns true if it has started the
+ * second try.
  *
- * A lagging node may not know a new user yet, and so deny access.  Most clients retry after such a
- * denial, but etcd's clients give up on a Watch. */
+ * Even a healthy follower lags a little, so it may not know a new token yet.  The price is that
+ * each wrong token needs a read index, even if its address is locked out. */
 static bool retry_with_latest_state(struct call *call)
 {
-    /* Watch is the only etcd method whose route makes the credential optional. */
-    bool is_etcd_watch = call->rpc != NULL && call->route->needs == NEEDS_OPTIONAL;
-    bool was_checked_locally = call->op.type == OP_STATUS;
-    if (!is_etcd_watch || !was_checked_locally || is_locked_out(call))
+    bool was_checked_locally = call->op.type == OP_STATUS && call->finish == on_authorized;
+    /* A liveness probe whose client certificate is unknown must not wait for the leader. */
+    bool is_anonymous_health_check = !is_etcd_call(call) && may_be_anonymous(call);
+    if (!was_checked_locally || is_anonymous_health_check)
         return false;
-    call_catch_up_if_possible(call, call->finish);
+    call_catch_up_if_possible(call, on_authorized);
+    return true;
+}
+
+/* If this node does not know the client's token or certificate, but cannot serve either, fills
+ * `problem` and returns true.  Such a node may lack a valid identity for a long time, for example
+ * while it joins the cluster.  Clients give up after a 401, so send them to another node. */
+static bool may_lack_identity(struct call *call, struct problem *problem)
+{
+    const struct node_status *status = call_node_status(call);
+    const struct obstacle *fault = obstacles_first_fault(&status->obstacles);
+    if (fault == NULL || call->op.err != ERR_UNAUTHENTICATED || lacks_credential(call))
+        return false;
+    problem_set(problem, status->leader == 0 ? ERR_NO_LEADER : ERR_SHUTTING_DOWN,
+                "ask another node, or use a root token",
+                "%s, so it cannot tell whether this token or client certificate is valid",
+                fault->why);
     return true;
 }
 
@@ -269,21 +289,25 @@ static void handle_auth_error(struct call *call)
         call->finish(call);
         return;
     }
-    if (retry_with_credential(call) || retry_with_latest_state(call))
+    bool is_uncertain = may_lack_identity(call, &problem);
+    if (retry_with_credential(call) || (!is_uncertain && retry_with_latest_state(call)))
         return;
     if (call->on_denied != NULL)
         call->on_denied(call);
     if (call->op.err == ERR_FORBIDDEN || lacks_credential(call))
         call_explain_denial(call, &problem);
-    else
+    else if (!is_uncertain)
         refuse_credential(call, unknown_identity, &problem);
     /* The denied op came either from the route's handler, or from the permission check that
      * precedes the handler.  Only that check sets `call->finish` to on_authorized. */
     bool handler_has_run = call->finish != on_authorized;
     /* An etcd handler must not run twice, because its first run consumes the request message. */
     bool etcd_handler_has_run = call->rpc != NULL && handler_has_run;
+    /* If an etcd Watch continued anonymously, its handler would call the token invalid.  So it
+     * fails if this node cannot tell. */
+    bool must_fail = etcd_handler_has_run || (is_uncertain && is_etcd_call(call));
     /* If the route also serves anonymous clients, run its handler without the credential. */
-    if (!etcd_handler_has_run && admit_anonymous(call))
+    if (!must_fail && admit_anonymous(call))
         call->route->handle(call);
     else
         call_fail(call, &problem);
