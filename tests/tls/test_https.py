@@ -13,6 +13,7 @@ import tempfile
 import time
 import unittest
 
+from support.auth import root_file
 from support.cluster import HANG_S, PATIENT, PROGRAM, main, wait_for
 from support.commands import Program, failed_start, output_of
 from support.secure_cluster import RELOADED, SecureCluster
@@ -218,6 +219,25 @@ class Https(unittest.TestCase):
 
 class HttpsOnThreads(Https):
     threads = 2
+
+
+class UnknownCertificate(unittest.TestCase):
+    def test_a_node_without_a_leader_still_passes_the_liveness_probe(self):
+        cluster = SecureCluster(2, own, environment=PATIENT)
+        self.addCleanup(cluster.close)
+        cluster.plain_port, cluster.extra = cluster.ports.take(), ("--auth", f"--root-token-file={root_file(cluster)}")
+        for words in "init", "issue server 127.0.0.1", "issue probe":
+            cluster.make("cert", *words.split())
+        cluster.tls = ssl.create_default_context(cafile=cluster.path("ca.crt"))
+        cluster.tls.load_cert_chain(cluster.path("probe.crt"), cluster.path("probe.key"))
+        node = cluster.nodes[0].start()
+
+        def probe():
+            with contextlib.suppress(ConnectionError):
+                return node.request("GET", "/health?serializable")
+
+        self.assertEqual(wait_for("the node answers", probe).status, 200)
+        self.assertEqual(node.request("GET", "/status").code(), "no_leader")
 
 
 class Options(unittest.TestCase):
