@@ -18,7 +18,8 @@ WAIT_S = 600  # the longest that a node allows
 
 
 def watch(node, key):
-    with Watch(node, node.cluster.client_headers, WAIT_S, key=key) as stream:
+    # A node that is catching up may begin the watch only after the key was written.
+    with Watch(node, node.cluster.client_headers, WAIT_S, key=key, initial="") as stream:
         if stream.status == 200:
             stream.next()
 
