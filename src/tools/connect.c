@@ -5,9 +5,11 @@
 #include <base/blob.h>
 #include <base/config/command_line.h>
 #include <base/config/settings.h>
+#include <base/encoding/json_tree.h>
 #include <base/error_text.h>
 #include <base/os/secret_file.h>
 
+#include <cjson/cJSON.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -237,6 +239,17 @@ bool connect_is_refusal(const struct holdfast_result *result)
 {
     return result->error == HOLDFAST_UNAUTHENTICATED || result->error == HOLDFAST_FORBIDDEN ||
            result->error == HOLDFAST_UNTRUSTED;
+}
+
+bool connect_is_turned_away(const struct holdfast_result *result)
+{
+    if (result->error != HOLDFAST_NO_LEADER && result->error != HOLDFAST_SHUTTING_DOWN)
+        return false;
+    /* A process whose node does not run names its phase. */
+    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
+    bool is_running = tree_get(tree_get(json, "error"), "phase") == NULL;
+    cJSON_Delete(json);
+    return is_running;
 }
 
 static bool is_outage(enum holdfast_error error)

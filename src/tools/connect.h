@@ -56,6 +56,9 @@ bool connect_reread_token(const char *path, char *out, size_t size);
 
 /* Returns true if the call failed because of credentials, permissions or TLS. */
 bool connect_is_refusal(const struct holdfast_result *result);
+/* Returns true if a running node has answered that it cannot serve the request now.  For a status
+ * request, that means that the node is not ready, and does not know the credential. */
+bool connect_is_turned_away(const struct holdfast_result *result);
 
 /* What a long-running command remembers between its calls.  Start with zeros. */
 struct connect_retry {

@@ -16,6 +16,7 @@ import unittest
 
 from support import etcd_auth
 from support.cluster import PATIENT, Cluster, main, wait_for
+from support.commands import run
 from support.watcher import Watch
 
 ROOT = "0123456789abcdef0123456789abcdef"
@@ -307,12 +308,35 @@ class NewToken(unittest.TestCase):
         for method in "Status", "Watch":
             (code, message), _ = etcd_auth.by_grpc(self.node, method, token["Authorization"], {})
             self.assertEqual(code, 14, (method, message))
+        environment = {**os.environ, "HOLDFAST_TOKEN": token["Authorization"].removeprefix("Bearer ")}
+        for command in "status", "doctor":
+            ran = run(command, f"--endpoints={self.node.url},{self.other.url}", env=environment)
+            self.assertEqual(ran.returncode, 3, ran)
+            self.assertRegex(ran.stdout + ran.stderr, "(?s)so it cannot tell.*use a root token")
 
         self.other.start()
         wait_for("the node is ready", lambda: self.node.request("GET", "/readyz").status == 200)
         self.assertEqual(self.node.request("GET", "/status", headers=token).status, 200)
         wrong = {"Authorization": token["Authorization"][:-8] + "AAAAAAAA"}
         self.assertEqual(self.node.request("GET", "/status", headers=wrong).status, 401)
+
+    def test_recover_does_not_give_up_a_running_voter_that_lacks_the_token(self):
+        self.node.kill()
+        token = make_token(self.leader, "new", "root")["Authorization"].removeprefix("Bearer ")
+        self.other.kill()
+        # With a cluster key of its own, the node is cut off from the leader's raft port.
+        key = os.path.join(self.cluster.directory, "other.key")
+        run("keygen", key).check_returncode()
+        wait_for("the node answers", self.node.start(f"--cluster-key-file={key}").status)
+        wait_for("the leader has stepped down", lambda: self.leader.status()["leader"] is None)
+
+        def recover():
+            environment = {**os.environ, "HOLDFAST_TOKEN": token}
+            ran = run("recover", "--running", "--yes", *self.leader.flags(), env=environment)
+            return "only just lost it" not in ran.stderr and ran
+
+        ran = wait_for("the former leader pauses", recover)
+        self.assertIn("a majority of the voters may still be running", ran.stderr, ran.stdout)
 
 
 class RootTokenRotation(unittest.TestCase):

@@ -42,6 +42,7 @@ struct status_table {
     bool witness_refused;
     bool knows_leader;
     unsigned answered, written;
+    char refusal[1024]; /* Why a node that has answered gave no status, or "". */
 };
 
 /* Records that the node with this id is in the output.  Returns false if it was there already,
@@ -150,6 +151,9 @@ static void add_visit(struct session *session, const struct visit *visit,
     const char *address = visit_address(visit);
     const struct holdfast_result *result = visit->status;
     if (result->error != HOLDFAST_OK) {
+        if (connect_is_turned_away(result))
+            snprintf(status_table->refusal, sizeof status_table->refusal, "%s: %s; %s", address,
+                     result->message, result->hint);
         status_table->witness_refused |= strcmp(result->code, "witness") == 0;
         /* If the member list is known, do nothing here: client_status later adds a row for each
          * unreachable member, and an endpoint that is not a member needs no row.  Without the list,
@@ -232,6 +236,8 @@ int client_status(struct session *session, int argc, char **argv)
     cJSON_Delete(status_table.waiting_for);
     holdfast_result_free(info);
     fflush(stdout);
+    if (status_table.answered == 0 && status_table.refusal[0] != '\0')
+        return command_fail(COMMAND_NO_CLUSTER, "%s", status_table.refusal);
     if (status_table.answered == 0)
         return command_fail(COMMAND_NO_CLUSTER, "no node answered; start the nodes, or name others "
                                                 "with --endpoints or HOLDFAST_ENDPOINTS");

@@ -83,7 +83,7 @@ static void ask_status(struct old_members *members, const struct observed_member
     else
         printf("%s gives no status at %s: %s\n", member->name, node->url,
                result->error == HOLDFAST_OK ? VISIT_STRANGER : result->message);
-    if (connect_is_refusal(result) && doctor_is_voter(member))
+    if ((connect_is_refusal(result) || connect_is_turned_away(result)) && doctor_is_voter(member))
         members->n_refusing++;
 }
 

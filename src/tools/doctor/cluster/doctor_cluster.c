@@ -328,6 +328,11 @@ static void add_node(const struct visit *visit, const struct holdfast_result *in
         read_failure(result, &node);
     else if (!doctor_read_status(result->json, visit->asked_ms, visit->answered_ms, &node))
         snprintf(node.why, sizeof node.why, "the response is not from Holdfast");
+    if (connect_is_turned_away(result) && out->refused[0] == '\0') {
+        snprintf(out->refused, sizeof out->refused, "%s: %s", visit_address(visit),
+                 result->message);
+        snprintf(out->hint, sizeof out->hint, "%s", result->hint);
+    }
     node.is_unrelated = !visit->is_endpoint && visit_has_other_timeline(visit, info);
     /* The diagnosis tells clusters apart by their ids, and would take a node of another cluster for
      * a member that has lost its data. */

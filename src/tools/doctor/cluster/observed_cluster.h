@@ -234,7 +234,7 @@ struct observed_cluster {
     uint64_t upgrade_to;
     char upgrade_waits_for[256];
     char id[20]; /* The id of the cluster that `members` belong to, or "" if it is unknown. */
-    /* If the request for the members was refused, for example for lack of a token, these hold the
+    /* If a node has refused a request, for example for lack of a token, these hold the
      * error message and advice.  Otherwise they are empty. */
     char refused[512], hint[512];
 };
