@@ -97,6 +97,9 @@ void call_fail_op(struct call *call);
 /* Returns the standard message of `err`.  If the node turns requests away with that error, returns
  * the node's reason instead. */
 const char *call_error_text(struct call *call, enum err err);
+/* Fills `problem` for a token or certificate that this node does not know, but that the rest of the
+ * cluster may.  `why` says why the node's state may be outdated. */
+void call_explain_unverified(enum err err, const char *why, struct problem *problem);
 /* Fills `problem` with the cause and the remedy, after call->op has failed with ERR_NO_SPACE. */
 void call_explain_no_space(const struct call *call, struct problem *problem);
 /* If call->op has failed, sends its error, which ends the call, and returns true. */

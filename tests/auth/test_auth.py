@@ -304,7 +304,7 @@ class NewToken(unittest.TestCase):
         for path in ["/status", "/cluster/info", "/kv/a?consistency=stale", "/health"] * 25:
             response = self.node.request("GET", path, headers=token)
             self.assertEqual(response.status, 503, path)
-            self.assertIn("this node knows no leader, so it cannot tell", response.json()["error"]["message"])
+            self.assertIn("but may be new: this node knows no leader", response.json()["error"]["message"])
         for method in "Status", "Watch":
             (code, message), _ = etcd_auth.by_grpc(self.node, method, token["Authorization"], {})
             self.assertEqual(code, 14, (method, message))
@@ -312,7 +312,7 @@ class NewToken(unittest.TestCase):
         for command in "status", "doctor":
             ran = run(command, f"--endpoints={self.node.url},{self.other.url}", env=environment)
             self.assertEqual(ran.returncode, 3, ran)
-            self.assertRegex(ran.stdout + ran.stderr, "(?s)so it cannot tell.*use a root token")
+            self.assertRegex(ran.stdout + ran.stderr, "(?s)unknown here.*typing error.*use a root token")
 
         self.other.start()
         wait_for("the node is ready", lambda: self.node.request("GET", "/readyz").status == 200)

@@ -13,7 +13,7 @@ import tempfile
 import time
 import unittest
 
-from support.auth import root_file
+from support.auth import ROOT, root_file
 from support.cluster import HANG_S, PATIENT, PROGRAM, main, wait_for
 from support.commands import Program, failed_start, output_of
 from support.secure_cluster import RELOADED, SecureCluster
@@ -222,7 +222,7 @@ class HttpsOnThreads(Https):
 
 
 class UnknownCertificate(unittest.TestCase):
-    def test_a_node_without_a_leader_still_passes_the_liveness_probe(self):
+    def test_the_liveness_probe_does_not_depend_on_the_leader(self):
         cluster = SecureCluster(2, own, environment=PATIENT)
         self.addCleanup(cluster.close)
         cluster.plain_port, cluster.extra = cluster.ports.take(), ("--auth", f"--root-token-file={root_file(cluster)}")
@@ -238,6 +238,17 @@ class UnknownCertificate(unittest.TestCase):
 
         self.assertEqual(wait_for("the node answers", probe).status, 200)
         self.assertEqual(node.request("GET", "/status").code(), "no_leader")
+
+        cluster.plain_port = cluster.ports.take()
+        cluster.nodes[1].start()
+        cluster.token = ROOT
+        leader = cluster.wait_ready()
+        node = cluster.followers()[0]
+        cluster.token = None
+        leader.pause()
+        self.assertEqual(node.request("GET", "/health?serializable&timeout=100ms").status, 200)
+        self.assertEqual(node.request("GET", "/kv/a?timeout=100ms").status, 503)
+        leader.resume()
 
 
 class Options(unittest.TestCase):

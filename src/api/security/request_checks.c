@@ -76,8 +76,8 @@ static bool refuse_credential(struct call *call, const char *why, struct problem
     if (wait_ms == 0)
         admission_count_failure(admission, address, now_ms);
     return problem_set(problem, ERR_UNAUTHENTICATED,
-                       "the token may have expired or been deleted; ask an administrator for a "
-                       "new one",
+                       "check the token for a typing error; if it has expired or been deleted, ask "
+                       "an administrator for a new one",
                        "%s", why);
 }
 
@@ -270,10 +270,8 @@ static bool may_lack_identity(struct call *call, struct problem *problem)
     const struct obstacle *fault = obstacles_first_fault(&status->obstacles);
     if (fault == NULL || call->op.err != ERR_UNAUTHENTICATED || lacks_credential(call))
         return false;
-    problem_set(problem, status->leader == 0 ? ERR_NO_LEADER : ERR_SHUTTING_DOWN,
-                "ask another node, or use a root token",
-                "%s, so it cannot tell whether this token or client certificate is valid",
-                fault->why);
+    call_explain_unverified(status->leader == 0 ? ERR_NO_LEADER : ERR_SHUTTING_DOWN, fault->why,
+                            problem);
     return true;
 }
 

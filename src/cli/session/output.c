@@ -80,7 +80,7 @@ static const char *hint_for(const struct session *session, const struct holdfast
                "can create one with: holdfast token create NAME --role=ROLE > "
                "NAME.token" BY_PASSWORD;
     if (result->error == HOLDFAST_UNAUTHENTICATED)
-        return "it may have expired, or been deleted; an administrator can create "
+        return "it may be mistyped, expired or deleted; an administrator can create "
                "another with: holdfast token create NAME --role=ROLE > NAME.token" BY_PASSWORD;
     if (result->error == HOLDFAST_FORBIDDEN)
         return "holdfast whoami shows your permissions; an administrator can grant more with: "

@@ -122,6 +122,10 @@ static void leave(struct node *node, struct op *op)
 
 static void done(struct node *node, struct op *op, enum err err, uint64_t staleness_ms)
 {
+    /* A recheck has a short deadline of its own, which the client cannot extend.  So send the
+     * client to another node. */
+    if (err == ERR_TIMEOUT && op->read.stage == READ_AUTH_RECHECK)
+        err = ERR_SHUTTING_DOWN;
     leave(node, op);
     op->read.staleness_ms = staleness_ms;
     node_complete(node, op, err);

@@ -25,7 +25,8 @@ void reads_submit_barrier(struct node *node, struct op *op);
  * reads_submit_barrier, this lets the node catch up, so that the request can be checked again.
  *
  * Any unauthorized client can cause such a recheck, so rechecks are limited.  Each waits only
- * briefly, and `op` fails with ERR_OVERLOADED if AUTH_RECHECKS_MAX are already waiting. */
+ * briefly, and then fails with ERR_NO_LEADER or ERR_SHUTTING_DOWN, so that the client asks another
+ * node.  `op` fails with ERR_OVERLOADED if AUTH_RECHECKS_MAX are already waiting. */
 void reads_submit_auth_recheck(struct node *node, struct op *op);
 /* Sends a single read index request (Raft's ReadIndex) on behalf of all reads that are waiting for
  * a read index. */
