@@ -187,9 +187,9 @@ static int fail(enum err err, const char *path, const char *name, const char *me
     return EXIT_STATUS_CORRUPT;
 }
 
-/* If a node is running in the data directory `path`, asks the node to close its files, and waits
- * until it has.  The request stays in force as long as `holdfast recover` runs.  Prints an error
- * and returns false if the node keeps its files open. */
+/* Asks the node in the data directory `path` to close its files, and waits until it has.  The
+ * request stays in force as long as `holdfast recover` runs.  Prints an error and returns false if
+ * the node keeps its files open. */
 static bool pause_node(const char *path)
 {
     struct error_text why;
@@ -201,17 +201,21 @@ static bool pause_node(const char *path)
     return err == OK || print_failure("%s", why.text);
 }
 
-/* If a node runs in `path`, makes it close its files, and checks that its cluster has no leader and
- * cannot elect one.  Prints an error and returns false if either step fails. */
+/* Makes the node in `path` close its files, and checks that its cluster has no leader and cannot
+ * elect one.  Prints an error and returns false if either step fails. */
 static bool take_from_lost_cluster(const char *path, const struct options *options,
                                    struct raft_position *backup_end)
 {
     struct error_text why;
     struct directory_scan scan;
-    /* A node may be running even though the scan has failed, so call pause_node.  The same call is
-     * harmless if no node runs: it then returns at once. */
-    if (directory_scan(path, &scan, &why) != OK || !scan.running)
-        return pause_node(path);
+    if (directory_scan(path, &scan, &why) != OK)
+        return print_failure("%s", why.text);
+    /* An unlocked directory is no reason to skip the check.  The node may still be paused by an
+     * earlier run, which has refused the recovery. */
+    if (!scan.running)
+        return print_failure("no node runs in %s at the moment; nothing was changed; if the node "
+                             "is restarting, try again; if it is stopped, omit --running",
+                             path);
     struct old_members *members = old_members_list(path, options->http_addr);
     /* The order matters: pause_node also acts as a delay.  It blocks until our node has had no
      * leader for several election timeouts, or fails if that takes too long.  After that delay, a
@@ -259,7 +263,7 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
     printf("%s: %s with its previous flags; others join it with\n"
            "--join=%s, members of the old cluster after moving their data aside\n",
            recovery.done ? "already recovered" : "recovered",
-           flags->running ? "a paused node now starts again" : "start the node",
+           flags->running ? "the node now starts again" : "start the node",
            raft_addr[0] != '\0' ? raft_addr : "ITS_RAFT_ADDRESS");
     return EXIT_STATUS_OK;
 }
