@@ -53,7 +53,8 @@ static void reply_ask_another_node(struct call *call)
     call_reject(
         call, ERR_WITNESS,
         needs_no_data(call->route)
-            ? "a witness knows only root tokens; --http-plain serves its metrics without one"
+            ? "a witness knows only the tokens in its --root-token-file; --http-plain serves its "
+              "metrics without a token"
             : "leave the witness out of endpoints and load balancers",
         "%s; ask %s", err_text(ERR_WITNESS), urls[0] != '\0' ? urls : "another node");
 }

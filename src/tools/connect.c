@@ -243,13 +243,15 @@ bool connect_is_refusal(const struct holdfast_result *result)
 
 bool connect_is_turned_away(const struct holdfast_result *result)
 {
-    if (result->error != HOLDFAST_NO_LEADER && result->error != HOLDFAST_SHUTTING_DOWN)
-        return false;
-    /* A process whose node does not run names its phase. */
+    return result->code[0] != '\0';
+}
+
+enum stand_in_phase connect_phase(const struct holdfast_result *result)
+{
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
-    bool is_running = tree_get(tree_get(json, "error"), "phase") == NULL;
+    enum stand_in_phase phase = stand_in_phase_of(tree_text(tree_get(json, "error"), "phase"));
     cJSON_Delete(json);
-    return is_running;
+    return phase;
 }
 
 static bool is_outage(enum holdfast_error error)

@@ -17,6 +17,7 @@ import unittest
 from support import etcd_auth
 from support.cluster import PATIENT, Cluster, main, wait_for
 from support.commands import run
+from support.slow_link import SlowLink
 from support.watcher import Watch
 
 ROOT = "0123456789abcdef0123456789abcdef"
@@ -313,12 +314,64 @@ class NewToken(unittest.TestCase):
             ran = run(command, f"--endpoints={self.node.url},{self.other.url}", env=environment)
             self.assertEqual(ran.returncode, 3, ran)
             self.assertRegex(ran.stdout + ran.stderr, "(?s)unknown here.*typing error.*use a root token")
+            self.assertRegex(ran.stdout, f"{self.other.http_addr}.*(unreachable|cannot reach)")
 
         self.other.start()
         wait_for("the node is ready", lambda: self.node.request("GET", "/readyz").status == 200)
         self.assertEqual(self.node.request("GET", "/status", headers=token).status, 200)
         wrong = {"Authorization": token["Authorization"][:-8] + "AAAAAAAA"}
         self.assertEqual(self.node.request("GET", "/status", headers=wrong).status, 401)
+
+    def expect_to_be_sent_elsewhere(self, token):
+        for method, path in (
+            ("GET", "/kv/a?timeout=100ms"),
+            ("GET", "/kv/a?timeout=100ms&consistency=stale"),
+            ("PUT", "/kv/a?timeout=100ms"),
+            ("GET", "/snapshot?timeout=100ms"),
+            ("GET", "/watch?prefix=a"),
+            ("GET", "/status"),
+        ):
+            response = self.node.request(method, path, '{"value":"1"}' if method == "PUT" else None, token)
+            self.assertEqual(response.status, 503, (method, path, response))
+            self.assertIn("unknown here, but may be new", response.json()["error"]["message"], (method, path))
+            self.assertNotIn("stopping", response.json()["error"]["message"], (method, path))
+
+    def test_a_node_whose_leader_hangs_sends_the_client_elsewhere(self):
+        token = make_token(self.leader, "new", "app")
+        self.other.pause()
+        self.leader.pause()
+        self.expect_to_be_sent_elsewhere({"Authorization": token["Authorization"][:-8] + "AAAAAAAA"})
+        self.leader.resume()
+        self.other.resume()
+
+    def test_a_node_that_is_catching_up_sends_the_client_elsewhere(self):
+        self.node.kill()
+        self.assertEqual(self.leader.put("large", b"x" * 200_000).status, 200)
+        token = make_token(self.leader, "new", "app")
+        link = self.enterContext(contextlib.closing(SlowLink(self.node)))
+        link.size_limit = 4000
+        self.node.start(link.flag)
+        wait_for("the node knows the leader", lambda: (status := self.node.status()) and status["leader"])
+        self.expect_to_be_sent_elsewhere(token)
+
+        environment = {**os.environ, "HOLDFAST_TOKEN": token["Authorization"].removeprefix("Bearer ")}
+        ran = run("status", f"--endpoints={self.leader.url}", env=environment)
+        self.assertRegex(ran.stdout, rf"(?m)^{self.node.name} +{self.node.http_addr} +refusing")
+
+    def expect_recover_to_refuse(self, token):
+        def recover():
+            environment = {**os.environ, "HOLDFAST_TOKEN": token}
+            ran = run("recover", "--running", "--yes", *self.leader.flags(), env=environment)
+            return "only just lost it" not in ran.stderr and ran
+
+        ran = wait_for("the former leader pauses", recover)
+        self.assertIn("a majority of the voters may still be running", ran.stderr, ran.stdout)
+        # The node stays paused for a moment after the refusal, and its directory is unlocked.
+        for _ in range(3):
+            ran = wait_for("the former leader pauses", recover)
+            self.assertEqual(ran.returncode, 2, ran)
+        self.leader.kill()
+        self.assertIn("omit --running", recover().stderr)
 
     def test_recover_does_not_give_up_a_running_voter_that_lacks_the_token(self):
         self.node.kill()
@@ -329,14 +382,19 @@ class NewToken(unittest.TestCase):
         run("keygen", key).check_returncode()
         wait_for("the node answers", self.node.start(f"--cluster-key-file={key}").status)
         wait_for("the leader has stepped down", lambda: self.leader.status()["leader"] is None)
+        self.expect_recover_to_refuse(token)
 
-        def recover():
-            environment = {**os.environ, "HOLDFAST_TOKEN": token}
-            ran = run("recover", "--running", "--yes", *self.leader.flags(), env=environment)
-            return "only just lost it" not in ran.stderr and ran
-
-        ran = wait_for("the former leader pauses", recover)
-        self.assertIn("a majority of the voters may still be running", ran.stderr, ran.stdout)
+    def test_recover_does_not_give_up_a_running_voter_that_is_overloaded(self):
+        self.node.kill()
+        self.other.kill()
+        key = os.path.join(self.cluster.directory, "other.key")
+        run("keygen", key).check_returncode()
+        self.node.start(f"--cluster-key-file={key}", "--request-bytes=1KiB")
+        wait_for("the node answers", self.node.status)
+        wait_for("the leader has stepped down", lambda: self.leader.status()["leader"] is None)
+        self.node.request("PUT", "/kv/large?raw&timeout=100ms", b"x" * 500_000)
+        self.assertEqual(self.node.request("GET", "/status").status, 429)
+        self.expect_recover_to_refuse(ROOT)
 
 
 class RootTokenRotation(unittest.TestCase):

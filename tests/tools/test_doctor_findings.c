@@ -219,6 +219,52 @@ TEST(a_node_that_only_the_doctor_command_cannot_reach_is_a_warning)
            "warning  n2: the leader can reach it, but from here it does not answer at h:8002");
 }
 
+static void refuse_status(unsigned i)
+{
+    struct observed_node *node = &cluster.nodes[i];
+    *node = (struct observed_node){ .is_refusing = true, .why = "rate limit exceeded" };
+    snprintf(node->url, sizeof node->url, "http://h:800%u", i + 1);
+}
+
+TEST(a_node_that_refuses_its_status_is_not_blamed_on_the_network)
+{
+    refuse_status(1);
+    expect(0, 1, "warning  n2: is running, but gives no status: rate limit exceeded");
+}
+
+TEST(a_node_that_refuses_its_status_counts_as_up_without_a_leader)
+{
+    take_down(0);
+    refuse_status(1);
+    cluster.from_leader = false;
+    strcpy(cluster.nodes[2].leader, "");
+    expect(2, 2, "quorum: 2 of 3 voters are up");
+}
+
+TEST(a_member_that_waits_to_join_is_down_but_not_silent)
+{
+    take_down(0);
+    refuse_status(1);
+    cluster.nodes[1].is_refusing = false;
+    cluster.nodes[1].phase = PHASE_JOINING;
+    strcpy(cluster.nodes[1].why, "this node has not joined");
+    cluster.from_leader = false;
+    strcpy(cluster.nodes[2].leader, "");
+    expect(4, 0, "problem  n2: gives no status at h:8002: this node has not joined");
+    ck_assert_ptr_nonnull(strstr(text, "quorum: 1 of 3 voters is up"));
+}
+
+TEST(a_witness_cannot_tell_whether_there_is_a_backup)
+{
+    take_down(0);
+    take_down(1);
+    cluster.from_leader = false;
+    cluster.nodes[2].witness = true;
+    strcpy(cluster.nodes[2].leader, "");
+    expect(4, 0, "problem  leader: no leader");
+    ck_assert_ptr_null(strstr(text, "none is recorded"));
+}
+
 static void fail_link(unsigned from, struct observed_link link)
 {
     cluster.nodes[from].unreachable[cluster.nodes[from].n_unreachable++] = link;
@@ -312,6 +358,15 @@ TEST(nodes_of_other_clusters_and_non_members_are_reported)
     expect(1, 3, "problem  n3: is in cluster other, but n1 is in c");
     ck_assert_ptr_nonnull(strstr(text, "warning  n3: is no longer a member"));
     ck_assert_ptr_nonnull(strstr(text, "the number of voters, 2, is even"));
+}
+
+TEST(an_endpoint_that_waits_to_join_is_not_called_silent)
+{
+    cluster.nodes[3] = (struct observed_node){ .url = "http://h:8004",
+                                               .phase = PHASE_JOINING,
+                                               .why = "this node has not joined" };
+    cluster.n_nodes = 4;
+    expect(0, 0, "gives no status: this node has not joined");
 }
 
 TEST(an_unused_endpoint_is_not_a_problem)

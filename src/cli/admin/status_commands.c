@@ -112,12 +112,13 @@ static bool is_waiting(const struct status_table *table, const struct holdfast_m
     return true;
 }
 
-/* Adds a line for a node that did not answer.  `member` is NULL if only the node's address is
- * known.  A member that was never started has no name yet, so the table shows its Raft address
- * instead. */
+/* Adds a line for a node that gave no status.  `member` is NULL if only the node's address is
+ * known, and `visit` is NULL if that address was not asked.  A member that was never started has no
+ * name yet, so the table shows its Raft address instead. */
 static void add_unreachable(struct status_table *status_table, const struct holdfast_member *member,
-                            const char *address)
+                            const struct visit *visit)
 {
+    const char *address = member != NULL ? member->http_addr : visit_address(visit);
     cJSON *row = cJSON_CreateObject();
     if (member != NULL && status_table->json)
         cJSON_AddStringToObject(row, "id", member->id);
@@ -127,11 +128,14 @@ static void add_unreachable(struct status_table *status_table, const struct hold
         cJSON_AddStringToObject(row, "raft_addr", member->raft_addr);
     }
     cJSON_AddStringToObject(row, status_table->json ? "http_addr" : "endpoint", address);
-    bool is_witness =
-        status_table->witness_refused && member != NULL && strcmp(member->role, "witness") == 0;
+    bool is_witness = member != NULL
+                          ? status_table->witness_refused && strcmp(member->role, "witness") == 0
+                          : strcmp(visit->status->code, "witness") == 0;
     const char *state = "unreachable";
     if (is_witness)
         state = "witness";
+    else if (visit != NULL && connect_is_turned_away(visit->status))
+        state = "refusing";
     else if (is_waiting(status_table, member))
         state = "waiting";
     cJSON_AddStringToObject(row, "state", state);
@@ -159,7 +163,7 @@ static void add_visit(struct session *session, const struct visit *visit,
          * unreachable member, and an endpoint that is not a member needs no row.  Without the list,
          * add a row for this unreachable endpoint now. */
         if (status_table->info == NULL)
-            add_unreachable(status_table, NULL, address);
+            add_unreachable(status_table, NULL, visit);
     } else if (visit_is_trusted(visit, info) && mark_listed(status_table, result->status->id)) {
         cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
         if (status_table->waiting_for == NULL)
@@ -222,11 +226,12 @@ int client_status(struct session *session, int argc, char **argv)
     client_visit_nodes(session, info, &visits);
     for (size_t i = 0; i < visits.n; i++)
         add_visit(session, &visits.at[i], info, &status_table);
-    visits_fini(&visits);
     for (size_t i = 0; status_table.info != NULL && i < info->n_members; i++) {
-        if (mark_listed(&status_table, info->members[i].id))
-            add_unreachable(&status_table, &info->members[i], info->members[i].http_addr);
+        const struct holdfast_member *member = &info->members[i];
+        if (mark_listed(&status_table, member->id))
+            add_unreachable(&status_table, member, visits_at(&visits, member->http_addr));
     }
+    visits_fini(&visits);
     if (flags->json)
         puts(status_table.written == 0 ? "{\"nodes\":[]}" : "]}");
     else

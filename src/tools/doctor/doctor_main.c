@@ -49,7 +49,8 @@ static const struct usage usage = {
         "checks a cluster, a data directory or a backup, and says how to fix what is wrong\n\n"
         "By default it checks the cluster at --endpoints.  With --data-dir or --id it checks the\n"
         "files of one node, which may be running.  It changes nothing.",
-    .exit_status = "0 no problem, 1 a problem was found, 2 wrong usage, 3 no node answered",
+    .exit_status = "0 no problem, 1 a problem was found, 2 wrong usage,\n"
+                   "3 no node gave its status",
     .flags = flags,
 };
 

@@ -9,6 +9,7 @@
 #include <base/error_text.h>
 #include <base/limits.h>
 #include <holdfast/client.h>
+#include <server/stand_in.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/directory_identity.h>
 #include <tools/connect.h>
@@ -30,7 +31,7 @@ struct old_members {
     struct visits visits;
     char own_id[20];
     struct observed_cluster cluster;
-    /* The voters that run, but do not accept this command's token or certificates. */
+    /* The voters that run, but give no status, for example because they refuse the token. */
     unsigned n_refusing;
 };
 
@@ -67,6 +68,14 @@ enum old_cluster old_members_judge(const struct observed_cluster *cluster, unsig
 
 /* ---- asking the members */
 
+/* Returns true if the failed `status` shows a process that may have its data, and so may vote. */
+static bool may_vote(const struct holdfast_result *status)
+{
+    enum stand_in_phase phase = connect_phase(status);
+    return connect_is_refusal(status) ||
+           (connect_is_turned_away(status) && phase != PHASE_JOINING && phase != PHASE_REMOVED);
+}
+
 static void ask_status(struct old_members *members, const struct observed_member *member)
 {
     struct observed_cluster *cluster = &members->cluster;
@@ -81,9 +90,12 @@ static void ask_status(struct old_members *members, const struct observed_member
     if (visit_is_trusted(visit, members->info) && doctor_read_status(result->json, 0, 0, node))
         cluster->n_nodes++;
     else
-        printf("%s gives no status at %s: %s\n", member->name, node->url,
-               result->error == HOLDFAST_OK ? VISIT_STRANGER : result->message);
-    if ((connect_is_refusal(result) || connect_is_turned_away(result)) && doctor_is_voter(member))
+        printf("%s gives no status at %s: %s%s%s\n", member->name, node->url,
+               result->error == HOLDFAST_OK ? VISIT_STRANGER : result->message,
+               may_vote(result) ? "; " : "", may_vote(result) ? result->hint : "");
+    /* Our own node runs, even if it does not answer at the address that it advertises. */
+    bool is_own_silent = strcmp(member->id, members->own_id) == 0 && cluster->n_nodes == 0;
+    if ((may_vote(result) || is_own_silent) && doctor_is_voter(member))
         members->n_refusing++;
 }
 
@@ -157,9 +169,10 @@ bool old_members_are_lost(struct old_members *members)
         return true;
     if (verdict == OLD_CLUSTER_UNKNOWN)
         return print_failure(
-            "a majority of the voters may still be running, but a token or a certificate was "
-            "refused; nothing was changed; set HOLDFAST_TOKEN_FILE and HOLDFAST_CACERT to files "
-            "that work with all members; to give up the other members anyway, stop them first");
+            "a majority of the voters may still be running, but some gave no status; "
+            "nothing was changed; if they refused a token or a certificate, set "
+            "HOLDFAST_TOKEN_FILE and HOLDFAST_CACERT to files that work with all members; to give "
+            "up the other members anyway, stop them first");
     return print_failure(
         "%s (%s), so a recovery would lose writes or split the cluster; nothing was changed; "
         "repair the connections between the raft ports, which holdfast doctor checks; to give up "

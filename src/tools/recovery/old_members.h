@@ -21,8 +21,8 @@ struct old_members;
  * NULL on failure. */
 struct old_members *old_members_list(const char *path, const char *http_addr);
 /* Asks the other members for their status, and returns true if the cluster is lost.  Prints an
- * error and returns false if the cluster is not lost, or if failed authentication with some voters
- * leaves the answer unknown. */
+ * error and returns false if the cluster is not lost, or if running voters that give no status
+ * leave the answer unknown. */
 bool old_members_are_lost(struct old_members *members);
 /* Returns the last entry that the members that were asked know the continuous backup to have. */
 struct raft_position old_members_backup_end(const struct old_members *members);
@@ -33,8 +33,8 @@ enum old_cluster {
     OLD_CLUSTER_LOST,
     OLD_CLUSTER_HAS_LEADER,
     OLD_CLUSTER_HAS_MAJORITY,
-    /* Some voters are running, but authentication with them failed.  Together with the voters that
-     * have answered, they might form a majority. */
+    /* Some voters are running, but have given no status.  Together with the voters that have, they
+     * might form a majority. */
     OLD_CLUSTER_UNKNOWN,
 };
 /* Decides from the members' status reports in `cluster` whether the cluster is lost.
@@ -42,8 +42,8 @@ enum old_cluster {
  * For the result OLD_CLUSTER_HAS_LEADER, `names` receives the name of a member that knows a leader.
  * For any other result, it receives the voters that have sent a report and are fit to vote.
  *
- * `n_refusing` is the number of voters that are running but sent no report, because authentication
- * failed (a token or a certificate was not accepted). */
+ * `n_refusing` is the number of voters that are running but sent no report, for example because
+ * they did not accept the token. */
 enum old_cluster old_members_judge(const struct observed_cluster *cluster, unsigned n_refusing,
                                    char *names, size_t size);
 

@@ -304,10 +304,11 @@ static bool seen_already(const struct observed_cluster *cluster, const char *id)
 
 static void read_failure(const struct holdfast_result *result, struct observed_node *out)
 {
-    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
     snprintf(out->why, sizeof out->why, "%s", result->message);
-    out->phase = stand_in_phase_of(tree_text(tree_get(json, "error"), "phase"));
-    cJSON_Delete(json);
+    out->phase = connect_phase(result);
+    /* A node that calls the token invalid may belong to another cluster. */
+    out->is_refusing =
+        connect_is_turned_away(result) && !connect_is_refusal(result) && out->phase == PHASE_NONE;
 }
 
 /* Returns true if the leader hears from the member that advertises `address`. */
@@ -328,7 +329,7 @@ static void add_node(const struct visit *visit, const struct holdfast_result *in
         read_failure(result, &node);
     else if (!doctor_read_status(result->json, visit->asked_ms, visit->answered_ms, &node))
         snprintf(node.why, sizeof node.why, "the response is not from Holdfast");
-    if (connect_is_turned_away(result) && out->refused[0] == '\0') {
+    if (node.is_refusing && out->refused[0] == '\0') {
         snprintf(out->refused, sizeof out->refused, "%s: %s", visit_address(visit),
                  result->message);
         snprintf(out->hint, sizeof out->hint, "%s", result->hint);
@@ -528,6 +529,17 @@ static bool any_is_in(const struct observed_cluster *cluster, enum stand_in_phas
     return false;
 }
 
+/* A node may refuse only because the others are down, so those are named too. */
+static void report_refusal(struct report *report, const struct observed_cluster *cluster)
+{
+    problem(report, "cluster", cluster->hint, "%s", cluster->refused);
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        if (!node->is_refusing && strcmp(node->why, cluster->refused) != 0)
+            noted(report, node->url, "", "%s", node->why);
+    }
+}
+
 int doctor_online(struct report *report, struct connect *connect, uint32_t timeout_ms)
 {
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
@@ -549,7 +561,7 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
     if (any)
         doctor_diagnose(report, cluster);
     else if (cluster->refused[0] != '\0')
-        problem(report, "cluster", cluster->hint, "%s", cluster->refused);
+        report_refusal(report, cluster);
     else if (any_is_in(cluster, PHASE_REMOVED))
         problem(report, "cluster",
                 "stop it; or, if it was removed with --until-restart and is still wanted, restart "

@@ -14,6 +14,7 @@
 #include <base/os/address.h>
 #include <holdfast/client.h>
 #include <raft/raft.h>
+#include <server/stand_in.h>
 #include <tools/doctor/cluster/doctor_identity.h>
 #include <tools/doctor/cluster/doctor_names.h>
 #include <tools/doctor/cluster/doctor_nodes.h>
@@ -51,16 +52,35 @@ static bool is_heard_at_bootstrap(const struct observed_cluster *cluster,
     return false;
 }
 
+static bool is_its_address(const struct observed_node *node, const struct observed_member *member)
+{
+    const char *host = strstr(node->url, "://");
+    return host != NULL && strcmp(host + strlen("://"), member->http_addr) == 0;
+}
+
+/* Returns the process that cannot serve and has said why at the address of `member`, or NULL. */
+static const struct observed_node *unready_process_of(const struct observed_cluster *cluster,
+                                                      const struct observed_member *member)
+{
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        if ((node->is_refusing || node->phase != PHASE_NONE) && is_its_address(node, member))
+            return node;
+    }
+    return NULL;
+}
+
 /* Returns true if the leader can reach `member`.  If no leader has reported on the members, any
  * sign that `member` is running counts: it has answered our own query, or it has answered a node
  * that is still forming the cluster. */
 static bool is_reachable(const struct observed_cluster *cluster,
                          const struct observed_member *member)
 {
-    if (!cluster->from_leader)
-        return doctor_node_of(cluster, member->id) != NULL ||
-               is_heard_at_bootstrap(cluster, member);
-    return member->health != HEALTH_DOWN;
+    if (cluster->from_leader)
+        return member->health != HEALTH_DOWN;
+    const struct observed_node *unready = unready_process_of(cluster, member);
+    return doctor_node_of(cluster, member->id) != NULL ||
+           (unready != NULL && unready->is_refusing) || is_heard_at_bootstrap(cluster, member);
 }
 
 /* Finds a node that reports that it cannot connect to `member`, preferring the leader.  Returns
@@ -188,12 +208,6 @@ bool doctor_is_better_cluster(const struct observed_cluster *one,
 }
 
 /* ---- Checking each member */
-
-static bool is_its_address(const struct observed_node *node, const struct observed_member *member)
-{
-    const char *host = strstr(node->url, "://");
-    return host != NULL && strcmp(host + strlen("://"), member->http_addr) == 0;
-}
 
 /* Returns true if `node` belongs to another cluster, but runs at an address of the unreachable
  * `member`.  That happens, for example, when a member is restarted with an empty directory. */
@@ -429,11 +443,30 @@ static const char *explain_replacement(const struct observed_cluster *cluster,
     return ": its --data-dir was empty, or is an old one";
 }
 
+/* Reports a member that is known to run, but has given no status at the address `at`. */
+static void report_missing_status(struct report *report, const struct observed_cluster *cluster,
+                                  const struct observed_member *member, const char *at)
+{
+    const struct observed_node *unready = unready_process_of(cluster, member);
+    const char *name = member_label(member);
+    /* A healthy witness refuses all but root tokens. */
+    bool is_healthy_witness = cluster->from_leader && doctor_is_witness(member);
+    if (unready != NULL && !is_healthy_witness)
+        warning(report, name, "try again, or use the token in its --root-token-file",
+                "is running, but gives no status: %s", unready->why);
+    else if (!cluster->from_leader || is_healthy_witness)
+        passed(report, name, "is running: another member hears from it");
+    else
+        warning(report, name, "check its HTTP address and the network path to it",
+                "the leader can reach it, but from here it does not answer at %s", at);
+}
+
 static void check_member(struct report *report, const struct observed_cluster *cluster,
                          const struct observed_member *member)
 {
     const struct observed_node *node = doctor_node_of(cluster, member->id);
     const struct observed_node *replacement = find_replacement(cluster, member);
+    const struct observed_node *unready = unready_process_of(cluster, member);
     bool reachable = is_reachable(cluster, member);
     const char *name = member_label(member);
     char advice[2 * ADDRESS_MAX + 300];
@@ -461,17 +494,17 @@ static void check_member(struct report *report, const struct observed_cluster *c
                 explain_replacement(cluster, replacement));
     else if (node == NULL && refusal_by(cluster, member) != NULL)
         problem(report, name, "", "is running, but refuses: %s", refusal_by(cluster, member));
+    else if (node == NULL && !reachable && unready != NULL)
+        problem(report, name, "see its log", "gives no status at %s%s: %s", at,
+                cluster->from_leader ? ", and the leader cannot reach it" : "", unready->why);
     else if (node == NULL && !reachable)
         problem(report, name, advice, "does not answer at %s%s", at,
                 cluster->from_leader ? ", and the leader cannot reach it" : "");
-    else if (node == NULL && (!cluster->from_leader || doctor_is_witness(member)))
-        passed(report, name, "is running: another member hears from it");
-    else if (node == NULL)
-        warning(report, name, "check its HTTP address and the network path to it",
-                "the leader can reach it, but from here it does not answer at %s", at);
     else if (!reachable)
         problem(report, name, "check its log and the network between the nodes",
                 "answers here, but the leader cannot reach it at %s", member->raft_addr);
+    else if (node == NULL)
+        report_missing_status(report, cluster, member, at);
 }
 
 static bool is_at(const struct observed_node *node, const struct observed_member *member)
@@ -512,6 +545,9 @@ static void check_non_members(struct report *report, const struct observed_clust
                  join_address(cluster, NULL));
         if (node->responds)
             warning(report, node_label(node), advice, "is no longer a member of its cluster");
+        else if (node->is_refusing || node->phase != PHASE_NONE)
+            noted(report, node->url, "", "not a member's HTTP address, and gives no status: %s",
+                  node->why);
         else
             passed(report, node->url, "no answer, as expected: not a member's HTTP address");
     }
@@ -812,15 +848,17 @@ static void check_digests(struct report *report, const struct observed_cluster *
 static void check_backup(struct report *report, const struct observed_cluster *cluster)
 {
     const struct observed_node *newest = NULL;
+    bool has_data_node = false;
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         const struct observed_node *node = &cluster->nodes[i];
+        has_data_node |= doctor_in_cluster(cluster, node) && !node->witness;
         if (doctor_in_cluster(cluster, node) && node->clock_known &&
             node->last_backup_ms != UINT64_MAX &&
             node->last_backup_ms > (newest != NULL ? newest->last_backup_ms : 0))
             newest = node;
     }
     if (newest == NULL) {
-        if (first_node(cluster) != NULL)
+        if (has_data_node)
             noted(report, "backup", "make one with: holdfast backup DIRECTORY --keep=7",
                   "none is recorded yet");
         return;

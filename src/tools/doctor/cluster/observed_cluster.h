@@ -92,6 +92,7 @@ struct observed_node {
      */
     bool is_unrelated;
     char why[HOLDFAST_MESSAGE_MAX]; /* The error message, if the node does not respond. */
+    bool is_refusing; /* True if that error shows a running node that cannot serve now. */
     /* If a process answers without a running node, its phase (server/stand_in.h). */
     enum stand_in_phase phase;
     char id[20], name[NODE_NAME_MAX + 1], cluster[20], state[16], leader[20], digest[20],
