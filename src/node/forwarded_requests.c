@@ -103,7 +103,6 @@ static void on_write_done(struct op *op)
      * no result. */
     frame.forward_reply.err = result != NULL ? OK : op->err;
     frame.forward_reply.outcome = op->outcome;
-    frame.forward_reply.committed = pacing_committed(remote->node);
     if (result != NULL)
         frame.forward_reply.result = blob_slice(result);
     /* An urgent frame also takes along the entries that linger for this follower. */

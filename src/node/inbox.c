@@ -143,6 +143,20 @@ void inbox_want_snapshot(struct node *node)
     fetch_wanted(node);
 }
 
+/* Returns false, and leaves `*commit` unchanged, if `msg` carries no commit index. */
+static bool commit_index_of(const struct raft_msg *msg, raft_index *commit)
+{
+    if (msg->type == RAFT_HEARTBEAT)
+        *commit = msg->heartbeat.commit;
+    else if (msg->type == RAFT_APPEND)
+        *commit = msg->append.commit;
+    else if (msg->type == RAFT_COMMIT)
+        *commit = msg->commit.index;
+    else
+        return false;
+    return true;
+}
+
 static void on_raft(struct node *node, const struct envelope *envelope, const struct frame *frame,
                     struct blob *body)
 {
@@ -186,10 +200,8 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     if (core_handle(node, &event, &source) != RAFT_OK)
         return;
     bool is_from_leader = from == node->leader && msg->term == node->term;
-    bool has_commit_index = msg->type == RAFT_HEARTBEAT || msg->type == RAFT_APPEND;
-    if (!is_from_leader || !has_commit_index)
+    if (!is_from_leader || !commit_index_of(msg, &node->leader_commit))
         return;
-    node->leader_commit = msg->type == RAFT_HEARTBEAT ? msg->heartbeat.commit : msg->append.commit;
     node->leader_contact_ms = node_now(node);
     reads_update_freshness(node);
 }

@@ -1,4 +1,4 @@
-/* follower.c - handles the appends and heartbeats that a follower receives from its leader.
+/* follower.c - handles the appends, commits and heartbeats that a follower receives from its leader.
  *
  * This is the "Receiver implementation" of the AppendEntries RPC in the paper's Figure 2.  Unlike
  * in the paper, heartbeats are separate messages.  Their replies say nothing about the log, and so
@@ -64,6 +64,8 @@ raft_index find_contradiction(const struct raft *r, const struct raft_msg *msg,
 {
     if (msg->type == RAFT_SNAPSHOT)
         return differs(r, msg->snapshot.base, msg->snapshot.base_term) ? msg->snapshot.base : 0;
+    if (msg->type == RAFT_COMMIT)
+        return differs(r, msg->commit.index, msg->term) ? msg->commit.index : 0;
     if (msg->type == RAFT_HEARTBEAT) {
         raft_index commit = msg->heartbeat.commit;
         bool conflicts = commit > 0 && differs(r, commit, msg->heartbeat.commit_term);
@@ -154,7 +156,9 @@ static void commit_reported_entry(struct raft *r)
         raft_commit_to(r, r->leader_commit);
 }
 
-void learn_commit(struct raft *r, struct raft_position committed)
+/* Commits the log up to the entry `committed`.  If this server still lacks that entry, it does so
+ * when the entry arrives. */
+static void learn_commit(struct raft *r, struct raft_position committed)
 {
     if (committed.index > r->commit) {
         r->leader_commit = committed.index;
@@ -196,8 +200,12 @@ void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_ent
     reply->append_reply.match = last_new;
 }
 
-/* Handles a heartbeat.  The heartbeat carries the index and term of the leader's last committed
- * entry, so a follower learns of a commit even if no further append arrives. */
+void on_commit(struct raft *r, const struct raft_msg *msg)
+{
+    follow_leader(r, msg->from);
+    learn_commit(r, (struct raft_position){ msg->commit.index, msg->term });
+}
+
 void on_heartbeat(struct raft *r, const struct raft_msg *msg)
 {
     follow_leader(r, msg->from);

@@ -1,10 +1,10 @@
-/* follower.h - how a follower handles its leader's appends and heartbeats (paper §5.3). */
+/* follower.h - how a follower handles its leader's appends, commits and heartbeats (paper §5.3). */
 #ifndef RAFT_FOLLOWER_H
 #define RAFT_FOLLOWER_H
 
 #include <raft/raft.h>
 
-/* Checks a leader's append, heartbeat or snapshot offer against the entries that are committed
+/* Checks a leader's message against the entries that are committed
  * on this server.  Returns the index of a committed entry that has another term in the leader's
  * log, or 0 if there is none. */
 raft_index find_contradiction(const struct raft *r, const struct raft_msg *msg,
@@ -18,16 +18,13 @@ void follow_leader(struct raft *r, raft_id leader);
  * retry. */
 void append_refuse(struct raft *r, const struct raft_msg *msg);
 
-/* Commits the log up to the entry `committed`.  If this server still lacks that entry, it does so
- * when the entry arrives. */
-void learn_commit(struct raft *r, struct raft_position committed);
-
 /* Stores the new entries and acknowledges them.  Refuses the append if this server's log lacks
  * the entry that precedes them. */
 void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_entry *entries);
 
-/* Handles a heartbeat from the leader, and replies to it.  Adopts the leader's commit index,
- * provided that this server's log has the entry at that index. */
+/* Both functions adopt the leader's commit index, provided that this server's log has the entry at
+ * that index.  Only a heartbeat gets a reply. */
+void on_commit(struct raft *r, const struct raft_msg *msg);
 void on_heartbeat(struct raft *r, const struct raft_msg *msg);
 
 #endif

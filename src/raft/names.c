@@ -37,6 +37,8 @@ const char *raft_msg_type_name(enum raft_msg_type type)
         return "snapshot";
     case RAFT_MARK:
         return "mark";
+    case RAFT_COMMIT:
+        return "commit";
     case RAFT_MSG_TYPES:
         break;
     }

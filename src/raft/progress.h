@@ -31,6 +31,7 @@ struct progress {
     raft_index match;
     /* The paper's nextIndex: the next entry to send.  It is always above `match`. */
     raft_index next;
+    raft_index commit_sent; /* The commit index in the last append or RAFT_COMMIT to the member. */
     enum progress_state state;
     /* True while the leader waits for the reply to a probing append, or to a message that asks the
      * member to fetch a snapshot.  Meanwhile the leader sends no further message of either kind. */

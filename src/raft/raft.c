@@ -28,7 +28,7 @@
 #include <string.h>
 
 /* The outbox must hold all messages that one event can produce, which are at most:
- *   - for each other server, APPENDS_PER_EVENT appends and a heartbeat;
+ *   - for each other server, a heartbeat, and either APPENDS_PER_EVENT appends or a RAFT_COMMIT;
  *   - APPENDS_PER_EVENT more appends to the server that has just replied;
  *   - one reply, either to another server or to this server itself (which acknowledges its own
  *     vote and entries by message);
@@ -146,10 +146,6 @@ static enum raft_status dispatch(struct raft *r, const struct raft_event *event)
     case RAFT_LATENCY:
         r->latency = event->latency;
         return RAFT_OK;
-    case RAFT_LEARN_COMMIT:
-        if (r->role != RAFT_LEADER)
-            learn_commit(r, event->committed);
-        return RAFT_OK;
     case RAFT_EVENT_TYPES:
         break;
     }
@@ -179,6 +175,7 @@ static raft_ticket ticket_before(const struct raft *r, const struct raft_msg *ms
     case RAFT_TIMEOUT_NOW:
     case RAFT_SNAPSHOT:
     case RAFT_MARK:
+    case RAFT_COMMIT:
     case RAFT_MSG_TYPES:
         break;
     }

@@ -21,6 +21,7 @@
  *                                  send "match 5" to itself once write 9 is durable
  *   RAFT_RECV, its own "match 5"   nothing: one of three is no majority
  *   RAFT_RECV, server 2 "match 5"  RAFT_COMMITTED: two of three have entry 5, so apply it
+ *                                  send "5 is committed" to the followers
  *
  * "The paper", with its sections (§) and figures, is Ongaro and Ousterhout, "In Search of an
  * Understandable Consensus Algorithm (Extended Version)".  "The thesis" is Ongaro, "Consensus:
@@ -196,6 +197,9 @@ enum raft_msg_type {
      * and term of the given entry, and then sends an append reply as if it had stored the log up to
      * that entry. */
     RAFT_MARK,
+    /* Announces a commit at once, so that the follower need not wait for a heartbeat.  It has no
+     * reply: if it is lost, the next heartbeat repeats the commit index. */
+    RAFT_COMMIT,
     RAFT_MSG_TYPES
 };
 
@@ -305,6 +309,9 @@ struct raft_msg {
              * to an entry of the leader's current term. */
             raft_index index;
         } mark;
+        struct {
+            raft_index index; /* The leader's last committed entry, which is of its current term. */
+        } commit;
     };
 };
 
@@ -357,9 +364,6 @@ enum raft_event_type {
     /* Reports newly measured latencies.  The core lengthens its timeouts to fit them, including
      * timeouts that are already running. */
     RAFT_LATENCY,
-    /* Reports that the entry `committed` is committed, which a leader has said outside of Raft's
-     * own messages.  A follower uses that as it uses the commit index of a heartbeat. */
-    RAFT_LEARN_COMMIT,
     RAFT_EVENT_TYPES
 };
 
@@ -435,7 +439,6 @@ struct raft_event {
             /* The configuration that was in use at the entry `last`. */
             const struct raft_members *members;
         } installed;
-        struct raft_position committed;
         struct raft_latency latency;
     };
 };

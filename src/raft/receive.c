@@ -81,6 +81,8 @@ static bool body_is_well_formed(const struct raft_msg *msg, const struct raft_en
                is_position(msg->snapshot.base, msg->snapshot.base_term, msg->term);
     case RAFT_MARK:
         return msg->term > 0 && is_position(msg->mark.index, msg->term, msg->term);
+    case RAFT_COMMIT:
+        return msg->term > 0 && is_position(msg->commit.index, msg->term, msg->term);
     case RAFT_MSG_TYPES:
         break;
     }
@@ -89,7 +91,7 @@ static bool body_is_well_formed(const struct raft_msg *msg, const struct raft_en
 
 static bool is_leader_message(const struct raft_msg *msg)
 {
-    return msg->type == RAFT_APPEND || msg->type == RAFT_HEARTBEAT ||
+    return msg->type == RAFT_APPEND || msg->type == RAFT_HEARTBEAT || msg->type == RAFT_COMMIT ||
            msg->type == RAFT_TIMEOUT_NOW || msg->type == RAFT_SNAPSHOT || msg->type == RAFT_MARK;
 }
 
@@ -137,7 +139,7 @@ static bool is_non_member_reply(const struct raft *r, const struct raft_msg *msg
 static bool is_possible(const struct raft *r, const struct raft_msg *msg)
 {
     bool this_term = msg->term == r->term;
-    bool needs_log = msg->type == RAFT_APPEND || msg->type == RAFT_SNAPSHOT;
+    bool needs_log = msg->type == RAFT_APPEND || msg->type == RAFT_COMMIT || msg->type == RAFT_SNAPSHOT;
     if (r->config.witness && needs_log)
         return false;
     if (!r->config.witness && msg->type == RAFT_MARK)
@@ -213,6 +215,9 @@ static void handle(struct raft *r, const struct raft_msg *msg, const struct raft
         break;
     case RAFT_MARK:
         on_mark(r, msg);
+        break;
+    case RAFT_COMMIT:
+        on_commit(r, msg);
         break;
     case RAFT_MSG_TYPES:
         break;

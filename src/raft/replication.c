@@ -34,6 +34,7 @@ static void append_message(struct raft *r, uint32_t slot, raft_index prev, uint3
     msg->append.prev_term = terms_at(&r->log, prev);
     msg->append.commit = r->commit;
     msg->append.n = n;
+    r->progress[slot].commit_sent = r->commit;
 }
 
 static uint32_t batch_from(const struct raft *r, raft_index next)
@@ -164,13 +165,29 @@ static void advance_commit(struct raft *r)
     raft_index reached = members_quorum_value(r, match);
     bool own_term = terms_at(&r->log, reached) == r->term;
     if (reached > r->commit && own_term) {
-        /* The first commit of a term decides the fate of all entries of earlier terms.  Followers
-         * have writes that wait for that, so announce it without delay. */
-        if (!has_committed_in_term(r))
-            r->heartbeat_deadline = r->now;
         raft_commit_to(r, reached);
         read_on_commit(r);
         change_advance(r);
+    }
+}
+
+/* Sends the commit index to each follower that can commit more with it.  In the paper, that waits
+ * for the next AppendEntries (§5.3), and so would the clients of a follower in a quiet cluster.
+ *
+ * A follower that has stopped answering gets no further entries, and so no further announcements
+ * either.  They cannot pile up in its queue. */
+static void announce_commit(struct raft *r)
+{
+    if (!has_committed_in_term(r))
+        return;
+    for (uint32_t i = 0; i < r->n_slots; i++) {
+        struct progress *p = &r->progress[i];
+        raft_index last_sent = p->next - 1;
+        bool is_news = p->commit_sent < r->commit && p->commit_sent < last_sent;
+        if (i == r->self || slot_is_witness(r, i) || !is_news)
+            continue;
+        raft_message(r, RAFT_COMMIT, r->slot_id[i])->commit.index = r->commit;
+        p->commit_sent = r->commit;
     }
 }
 
@@ -302,6 +319,7 @@ void on_append_reply(struct raft *r, const struct raft_msg *msg)
      * another server, replicating to that server does no harm. */
     if (slot < r->n_slots)
         replicate_to(r, slot);
+    announce_commit(r);
     transfer_advance(r);
 }
 

@@ -33,7 +33,8 @@ struct progress *replicate_note_reply(struct raft *r, const struct raft_msg *msg
 /* Returns false if the reply refers to entries that this leader cannot have sent. */
 bool append_reply_is_possible(const struct raft *r, const struct raft_msg *msg);
 
-/* Updates the follower's progress and the commit index, and sends the follower its next entries. */
+/* Updates the follower's progress and the commit index, sends the follower its next entries, and
+ * announces a new commit index. */
 void on_append_reply(struct raft *r, const struct raft_msg *msg);
 
 /* Handles the event RAFT_PROPOSE: appends `n` entries to the leader's log, and starts

@@ -158,6 +158,9 @@ static void fill_message(struct fuzz_input *in, struct raft_msg *msg)
     case RAFT_MARK:
         msg->mark.index = near(in, s.last);
         return;
+    case RAFT_COMMIT:
+        msg->commit.index = near(in, s.last);
+        return;
     case RAFT_TIMEOUT_NOW:
     case RAFT_MSG_TYPES:
         return;

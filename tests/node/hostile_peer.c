@@ -295,6 +295,8 @@ static void fill_leader_message(struct hostile *h, struct raft_msg *msg)
         msg->heartbeat.bypassed = msg->heartbeat.round & 2;
     } else if (msg->type == RAFT_MARK) { /* a witness has to believe it */
         msg->mark.index = h->lies ? about(h, h->last) | 1 : UINT64_MAX;
+    } else if (msg->type == RAFT_COMMIT) {
+        msg->commit.index = h->lies ? about(h, h->commit) | 1 : UINT64_MAX;
     } else if (msg->type == RAFT_SNAPSHOT) {
         msg->snapshot.base = about(h, h->lies ? h->last + 5 : 1);
         msg->snapshot.base += msg->snapshot.base == 0;

@@ -205,6 +205,9 @@ TEST(configurations_of_unknown_nodes_do_not_evict_the_sender)
         cluster_run(cluster, 500);
         append_unknown_members((leader + 2) % N, term_of(leader) + 1, n);
         cluster_run(cluster, 5000);
+        struct client_op transfer; /* The full table has no place for another leader. */
+        client_transfer(cluster, evil, &transfer, cluster_id(cluster, evil), 5000);
+        client_wait(&transfer);
         must_serve();
         cluster_free(cluster);
     }

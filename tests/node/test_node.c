@@ -195,6 +195,7 @@ TEST(a_leadership_transfer_ends_the_leader_lease)
     uint32_t leader = must_lead(cluster);
     cluster_run(cluster, 1500); /* all have announced themselves: nothing delays the transfer */
     must_put(cluster, leader, "a", "1");
+    cluster_run(cluster, 20); /* nor does this write, which only one follower may have had */
     must_get(cluster, leader, "a", "1"); /* a round, so a lease */
     struct client_op transfer, read;
     client_transfer(cluster, leader, &transfer, cluster_id(cluster, (leader + 1) % 3), 1000);

@@ -172,30 +172,63 @@ TEST(a_heartbeat_carries_the_commit_index)
     fixture_fini(&f);
 }
 
-TEST(the_first_commit_of_a_term_is_announced_at_once)
+TEST(each_commit_is_announced_at_once)
 {
-    setup(3, 1, 0, TERMS(1));
-    fixture_become_leader(&f);
-    fixture_persist(&f);
-    fixture_accept(&f, 2, 2);
-    fixture_tick(&f, 0);
-    ck_assert_uint_eq(SENT(RAFT_HEARTBEAT, 3)->heartbeat.commit, 2);
+    fixture_lead(&f, "1v 2v 3v");
     fixture_propose(&f, 1);
     fixture_persist(&f);
     fixture_accept(&f, 2, 3);
-    fixture_tick(&f, 0);
-    ck_assert_uint_eq(f.u.commit, 3);
-    ck_assert_uint_eq(fixture_count(&f, RAFT_HEARTBEAT), 0);
+    ck_assert_uint_eq(SENT(RAFT_COMMIT, 2)->commit.index, 3);
+    ck_assert_uint_eq(SENT(RAFT_COMMIT, 3)->commit.index, 3);
+    fixture_accept(&f, 3, 3);
+    ck_assert_uint_eq(f.u.n_msgs, 0);
     fixture_fini(&f);
 }
 
-TEST(a_reported_commit_counts_only_for_the_same_entry)
+TEST(a_follower_that_accepts_its_probe_late_is_sent_the_commit_then)
+{
+    setup(3, 1, 1, TERMS(1));
+    fixture_become_leader(&f);
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 2);
+    ck_assert_uint_eq(SENT(RAFT_COMMIT, 2)->commit.index, 2);
+    ck_assert_ptr_null(fixture_sent(&f, RAFT_COMMIT, 3));
+    fixture_accept(&f, 3, 2);
+    ck_assert_uint_eq(SENT(RAFT_COMMIT, 3)->commit.index, 2);
+    fixture_fini(&f);
+}
+
+TEST(announcements_to_a_silent_follower_end_with_its_appends)
+{
+    uint32_t announcements = 0;
+    fixture_lead(&f, "1v 2v 3v");
+    for (raft_index last = 3; last < 3 + 2 * RAFT_INFLIGHT_MAX; last++) {
+        fixture_propose(&f, 1);
+        fixture_persist(&f);
+        fixture_accept(&f, 2, last);
+        ck_assert_uint_eq(SENT(RAFT_COMMIT, 2)->commit.index, last);
+        announcements += fixture_sent(&f, RAFT_COMMIT, 3) != NULL;
+    }
+    ck_assert_uint_eq(announcements, f.config.max_inflight);
+    fixture_fini(&f);
+}
+
+static void announce(raft_term term, raft_index index)
+{
+    struct raft_msg msg = { .type = RAFT_COMMIT, .from = 2, .term = term, .commit.index = index };
+    ck_assert_int_eq(fixture_recv(&f, msg, NO_TERMS), RAFT_OK);
+    ck_assert_uint_eq(f.u.n_msgs, 0);
+}
+
+TEST(an_announced_commit_counts_only_for_an_entry_of_the_leaders_term)
 {
     setup(3, 2, 0, TERMS(1, 2, 2));
-    fixture_handle(&f, (struct raft_event){ .type = RAFT_LEARN_COMMIT, .committed = { 2, 1 } });
-    ck_assert_uint_eq(f.u.commit, 0);
-    fixture_handle(&f, (struct raft_event){ .type = RAFT_LEARN_COMMIT, .committed = { 2, 2 } });
+    announce(2, 2);
     ck_assert_uint_eq(f.u.commit, 2);
+    announce(3, 3);
+    ck_assert_uint_eq(f.u.commit, 2);
+    announce(3, 2);
+    ck_assert(f.u.what & RAFT_CONTRADICTED);
     fixture_fini(&f);
 }
 

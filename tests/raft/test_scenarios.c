@@ -158,6 +158,9 @@ static void print_message(const struct raft_msg *m)
     case RAFT_MARK:
         print(" index=%llu", U(m->mark.index));
         break;
+    case RAFT_COMMIT:
+        print(" index=%llu", U(m->commit.index));
+        break;
     case RAFT_TIMEOUT_NOW:
     case RAFT_MSG_TYPES:
         break;

@@ -190,7 +190,7 @@ TEST(wrong_lengths_are_refused)
                 samples.frames[i].type == FRAME_FORWARD &&
                         size >= 41 + samples.frames[i].forward.trace.size && size < blob->size
                     ? OK /* a shorter command is a frame too */
-                : samples.frames[i].type == FRAME_FORWARD_REPLY && size >= 49 && size < blob->size
+                : samples.frames[i].type == FRAME_FORWARD_REPLY && size >= 33 && size < blob->size
                     ? OK
                     : ERR_CORRUPT);
         }

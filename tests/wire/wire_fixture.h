@@ -182,7 +182,7 @@ static inline struct command_result sample_result(struct kv_result results[SAMPL
     };
 }
 
-enum { SAMPLE_FRAMES = 23, SAMPLE_RAFT_FRAMES = 8, SAMPLE_RECORDS = 3 };
+enum { SAMPLE_FRAMES = 24, SAMPLE_RAFT_FRAMES = 8, SAMPLE_RECORDS = 3 };
 
 /* One frame of every type and every Raft message; `records` become the append's and are to be
  * released by the caller, as is `result`. */
@@ -269,7 +269,6 @@ static inline void samples_init(struct samples *samples)
     frames[9] = (struct frame){ .type = FRAME_FORWARD_REPLY, .request = 1 };
     frames[9].forward_reply.err = OK;
     frames[9].forward_reply.outcome = OUTCOME_APPLIED;
-    frames[9].forward_reply.committed = (struct raft_position){ 99, 7 };
     frames[9].forward_reply.result = blob_slice(samples->result);
     frames[10] = (struct frame){ .type = FRAME_FORWARD_REPLY, .request = 2 };
     frames[10].forward_reply.err = ERR_OVERLOADED;
@@ -321,6 +320,8 @@ static inline void samples_init(struct samples *samples)
     frames[21].forward.trace = slice_text("a trace id of 16span id8");
     frames[22] = sample_msg(RAFT_MARK);
     frames[22].raft.msg.mark.index = 100;
+    frames[23] = sample_msg(RAFT_COMMIT);
+    frames[23].raft.msg.commit.index = 100;
 }
 
 static inline void samples_fini(struct samples *samples)

@@ -128,26 +128,6 @@ void pacing_flush(struct node *node, raft_id id)
     node->network->ops->linger(node->network, id, peer->pace.linger_ms);
 }
 
-struct raft_position pacing_committed(const struct node *node)
-{
-    raft_term term = raft_term_at(node->raft, node->commit);
-    return (struct raft_position){ term != 0 ? node->commit : 0, term };
-}
-
-uint64_t pacing_share_commit(struct node *node, raft_id id)
-{
-    const struct peer *peer = peers_find(node, id);
-    if (peer == NULL || peer->silent)
-        return 0;
-    /* This is a reply to no request, because no request has the id 0. */
-    struct frame frame = { .type = FRAME_FORWARD_REPLY };
-    frame.forward_reply.err = ERR_NOT_READY;
-    frame.forward_reply.outcome = OUTCOME_NOT_APPLIED;
-    frame.forward_reply.committed = pacing_committed(node);
-    peers_send(node, id, LANE_BULK, true, &frame);
-    return node->config.heartbeat_ms + 2 * peer->pace.ack_us / 1000;
-}
-
 bool pacing_is_immediate(struct node *node, raft_id id)
 {
     const struct peer *peer = peers_find(node, id);

@@ -18,12 +18,6 @@ void pacing_reset(struct node *node, struct peer *peer);
 /* Sends at once the entries that are being delayed for the follower `id`.  Call this when a
  * client's request, such as a read, waits for that follower to apply the entries. */
 void pacing_flush(struct node *node, raft_id id);
-/* Brings the follower `id` up to date at once, instead of with the next heartbeat: it gets its
- * delayed entries, and learns that they are committed.  Returns how many milliseconds the follower
- * may need to act on that, or 0 if it is unreachable. */
-uint64_t pacing_share_commit(struct node *node, raft_id id);
-/* Returns the last committed entry, or zeros if its term is no longer known. */
-struct raft_position pacing_committed(const struct node *node);
 bool pacing_is_immediate(struct node *node, raft_id id);
 
 #endif

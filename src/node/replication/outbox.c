@@ -176,6 +176,14 @@ static void cap_promise(struct node *node, struct raft_msg *msg)
         msg->heartbeat_reply.promise_ms = promise_longest_ms(node);
 }
 
+/* Log replication uses the bulk connection.  So a commit follows its entries, and under load it
+ * shares a body with the next append and with the replies to forwarded writes. */
+static enum lane lane_of(enum raft_msg_type type)
+{
+    bool replicates = type == RAFT_APPEND_REPLY || type == RAFT_COMMIT || type == RAFT_MARK;
+    return replicates ? LANE_BULK : LANE_CONTROL;
+}
+
 static void send_now(struct node *node, const struct raft_msg *msg)
 {
     if (msg->to == node->config.identity.id) {
@@ -192,10 +200,7 @@ static void send_now(struct node *node, const struct raft_msg *msg)
     }
     struct frame frame = { .type = FRAME_RAFT, .raft.msg = *msg };
     cap_promise(node, &frame.raft.msg);
-    /* Log replication uses the bulk connection: appends, their replies, and RAFT_MARK, which a
-     * witness receives instead of an append. */
-    enum lane lane =
-        msg->type == RAFT_APPEND_REPLY || msg->type == RAFT_MARK ? LANE_BULK : LANE_CONTROL;
+    enum lane lane = lane_of(msg->type);
     bool is_urgent = is_reply(msg->type); /* An urgent frame is never delayed for batching. */
     peers_send(node, msg->to, lane, is_urgent, &frame);
     if (msg->type == RAFT_APPEND_REPLY)

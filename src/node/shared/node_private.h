@@ -99,7 +99,7 @@ struct node {
 
     /* ---- what this node knows of the leader */
 
-    raft_index leader_commit; /* The commit index in the leader's last heartbeat or append. */
+    raft_index leader_commit; /* The commit index that the leader has last reported. */
     /* When the leader's last heartbeat or append arrived, or 0 if none has. */
     uint64_t leader_contact_ms;
     uint64_t leader_lost_ms; /* The time at which `leader` last became 0, or 0 if it never did. */

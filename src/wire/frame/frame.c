@@ -21,7 +21,7 @@
  * gives the size of the fixed part at its start. */
 enum {
     FORWARD_HEADER_SIZE = 16,
-    FORWARD_REPLY_HEADER_SIZE = 24,
+    FORWARD_REPLY_HEADER_SIZE = 8,
     CHANGE_REPLY_HEADER_SIZE = 16,
     READ_INDEX_SIZE = 8,
     READ_INDEX_REPLY_SIZE = 16,
@@ -376,8 +376,6 @@ static void write_forward_reply(struct writer *writer, const struct frame *frame
     write_u8(writer, code_of_err(frame->forward_reply.err));
     write_u8(writer, (uint8_t)frame->forward_reply.outcome);
     write_zeros(writer, 6);
-    write_u64(writer, frame->forward_reply.committed.index);
-    write_u64(writer, frame->forward_reply.committed.term);
     write_slice(writer, frame->forward_reply.result);
 }
 
@@ -531,8 +529,6 @@ static bool read_forward_reply(struct reader *reader, struct frame *out)
         !code_to_err(code, &out->forward_reply.err))
         return false;
     out->forward_reply.outcome = (enum outcome)outcome;
-    out->forward_reply.committed.index = read_u64(reader);
-    out->forward_reply.committed.term = read_u64(reader);
     out->forward_reply.result = read_slice(reader, reader->left);
     return (out->forward_reply.err == OK) == (out->forward_reply.result.size > 0);
 }

@@ -104,8 +104,7 @@ struct frame {
             /* Why the leader has no `result` for the write, or OK if it has one.  A problem of the
              * leader's own machine, such as a disk failure, is sent as ERR_INTERNAL. */
             enum err err;
-            enum outcome outcome;           /* Whether the write was applied: yes, no or unknown. */
-            struct raft_position committed; /* The sender's last committed entry, or zeros. */
+            enum outcome outcome; /* Whether the write was applied: yes, no or unknown. */
             /* The state machine's answer, which may be a refusal, as an encoded struct
              * command_result.  Empty unless `err` is OK. */
             struct slice result;

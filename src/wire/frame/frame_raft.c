@@ -43,6 +43,7 @@ static const struct {
     [RAFT_TIMEOUT_NOW] = { 7, 0, 0 },
     [RAFT_SNAPSHOT] = { 8, 16, 0 },
     [RAFT_MARK] = { 9, 8, 0 },
+    [RAFT_COMMIT] = { 10, 8, 0 },
 };
 
 static bool code_to_type(uint8_t code, enum raft_msg_type *out)
@@ -137,6 +138,9 @@ static void write_fields(struct writer *writer, const struct raft_msg *msg)
     case RAFT_MARK:
         write_u64(writer, msg->mark.index);
         return;
+    case RAFT_COMMIT:
+        write_u64(writer, msg->commit.index);
+        return;
     case RAFT_TIMEOUT_NOW:
     case RAFT_MSG_TYPES:
         return;
@@ -223,6 +227,9 @@ static void read_fields(struct reader *reader, uint8_t flags, struct raft_msg *m
     case RAFT_MARK:
         msg->mark.index = read_u64(reader);
         return;
+    case RAFT_COMMIT:
+        msg->commit.index = read_u64(reader);
+        return;
     case RAFT_TIMEOUT_NOW:
     case RAFT_MSG_TYPES:
         return;
@@ -264,6 +271,8 @@ static bool msg_valid(const struct raft_msg *msg)
                position_valid(msg->snapshot.base, msg->snapshot.base_term, msg->term);
     case RAFT_MARK:
         return msg->mark.index > 0;
+    case RAFT_COMMIT:
+        return msg->commit.index > 0;
     case RAFT_VOTE_REPLY:
     case RAFT_HEARTBEAT_REPLY:
     case RAFT_TIMEOUT_NOW:

@@ -536,7 +536,11 @@ TEST(slow_tests_of_conditions_cause_no_log_entries)
     write_and_settle(BATCH(on_key(KV_SET, "n")));
     cluster_run(cluster, 1000);
     ck_assert_uint_gt(stats_of(follower)->reads_waiting, 0);
-    cluster_run(cluster, 15 * 1000);
+    /* The follower resumes without a leader.  With one, each waiter would ask for a turn. */
+    cluster_isolate(cluster, follower, true);
+    cluster_run(cluster, 9 * 1000);
+    cluster_isolate(cluster, follower, false);
+    cluster_run(cluster, 5 * 1000);
     ck_assert_uint_eq(stats_of(follower)->forwarded_out, forwarded);
     ck_assert_uint_eq(stats_of(follower)->reads_waiting, 0);
     ck_assert_uint_eq(count_done(waiters, WAITERS), 0);

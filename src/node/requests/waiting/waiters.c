@@ -448,12 +448,22 @@ static struct waiter *first_from(struct wait_queue *queue, raft_id id)
     return first;
 }
 
+/* Returns how long the follower `id` may need to learn of a commit and to forward a write: two round
+ * trips, and a heartbeat interval for a busy event loop.  Returns 0 if it is unreachable. */
+static uint64_t turn_ms(const struct node *node, raft_id id)
+{
+    const struct peer *peer = peers_find(node, id);
+    if (peer == NULL || peer->silent)
+        return 0;
+    return node->config.heartbeat_ms + 2 * (uint64_t)peer->probe.round_trip_us / 1000;
+}
+
 /* Keeps the turn open for a moment, so that the follower `id` can forward a write.  Returns false
  * when that moment is over. */
 static bool hold_turn(struct node *node, struct wait_queue *queue, raft_id id)
 {
     if (queue->hold_until_ms == 0) {
-        queue->hold_until_ms = node_now(node) + pacing_share_commit(node, id);
+        queue->hold_until_ms = node_now(node) + turn_ms(node, id);
         TAILQ_INSERT_TAIL(&node->waiters->holding, queue, holding_link);
     }
     return node_now(node) < queue->hold_until_ms;

@@ -863,11 +863,6 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
     /* If the leader does not know the outcome, for example because it stops, the log will. */
     if (op != NULL && frame->forward_reply.outcome != OUTCOME_UNKNOWN)
         take_reply(node, op, from, frame);
-    /* The client may read its write here next, so do not wait for a heartbeat to apply it. */
-    struct raft_event event = { .type = RAFT_LEARN_COMMIT,
-                                .committed = frame->forward_reply.committed };
-    if (from == node->leader && event.committed.index > node->commit)
-        core_handle(node, &event, NULL);
 }
 
 /* ---- a change of leader */
