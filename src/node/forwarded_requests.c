@@ -17,7 +17,6 @@
 #include <node/membership/change_requests.h>
 #include <node/node.h>
 #include <node/op.h>
-#include <node/replication/follower_pacing.h>
 #include <node/requests/reads/reads.h>
 #include <node/requests/waiting/waiters.h>
 #include <node/requests/writes/writes.h>
@@ -105,8 +104,7 @@ static void on_write_done(struct op *op)
     frame.forward_reply.outcome = op->outcome;
     if (result != NULL)
         frame.forward_reply.result = blob_slice(result);
-    /* An urgent frame also takes along the entries that linger for this follower. */
-    peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
+    peers_send(remote->node, remote->from, LANE_BULK, &frame);
     const struct node_host *host = &remote->node->host;
     if (op->write.trace.size > 0 && host->traced != NULL)
         host->traced(host->arg, op, node_now_us(remote->node) - remote->arrived_us);
@@ -168,7 +166,7 @@ static void on_change_done(struct op *op)
         configuration = configuration_encode(op->change.configuration);
         frame.change_reply.configuration = blob_slice(configuration);
     }
-    peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
+    peers_send(remote->node, remote->from, LANE_BULK, &frame);
     blob_unref(configuration);
     internal_op_done(op);
 }
@@ -196,7 +194,7 @@ static void on_read_index_done(struct op *op)
     struct frame frame = { .type = FRAME_READ_INDEX_REPLY, .request = remote->request };
     frame.read_index_reply.ok = op->err == OK;
     frame.read_index_reply.index = op->err == OK ? op->read.index : 0;
-    peers_send(remote->node, remote->from, LANE_CONTROL, true, &frame);
+    peers_send(remote->node, remote->from, LANE_CONTROL, &frame);
     internal_op_done(op);
 }
 
@@ -208,9 +206,5 @@ void forwarded_on_read_index(struct node *node, raft_id from, const struct frame
         refuse(node, &remote->op);
         return;
     }
-    /* The follower `from` asks for a read index because a client is waiting to read there.  The
-     * follower must apply the log up to that index before it can answer.  So send it any entries
-     * that are being delayed for batching. */
-    pacing_flush(node, from);
     reads_submit_index_only(node, &remote->op);
 }

@@ -24,7 +24,6 @@
 #include <node/log/log_writer.h>
 #include <node/membership/change_requests.h>
 #include <node/membership/leader_info.h>
-#include <node/replication/follower_pacing.h>
 #include <node/replication/raft_core.h>
 #include <node/requests/reads/reads.h>
 #include <node/requests/writes/charge_limit.h>
@@ -193,10 +192,8 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
                                   .owner = body };
     }
     node->stats.msgs_in[msg->type]++;
-    if (msg->type == RAFT_APPEND_REPLY) {
+    if (msg->type == RAFT_APPEND_REPLY)
         lost_on_rejection(node, msg);
-        pacing_acknowledged(node, msg);
-    }
     if (core_handle(node, &event, &source) != RAFT_OK)
         return;
     bool is_from_leader = from == node->leader && msg->term == node->term;
@@ -317,7 +314,6 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane)
     if (lane != LANE_BULK || peer == NULL)
         return;
     peer->silent = true;
-    pacing_reset(node, peer);
     struct raft_event event = { .type = RAFT_UNREACHABLE, .unreachable.peer = id };
     if (!core_is_handling(node))
         core_handle(node, &event, NULL);

@@ -35,7 +35,6 @@
 #include <node/membership/leader_info.h>
 #include <node/membership/learner_promotion.h>
 #include <node/replication/cluster_clock.h>
-#include <node/replication/follower_pacing.h>
 #include <node/replication/outbox.h>
 #include <node/replication/raft_core.h>
 #include <node/requests/access.h>
@@ -144,8 +143,6 @@ static void on_update(struct node *node, const struct raft_update *update, bool 
                  node->unknown.index);
         node->unknown.index = 0;
     }
-    for (uint32_t i = 0; i < node->n_peers; i++)
-        pacing_reset(node, &node->peers[i]);
     writes_new_leader(node);
     change_new_leader(node);
     reads_new_leader(node);
@@ -573,7 +570,6 @@ static void stop(struct node *node)
 
 void node_reconfigure(struct node *node, const struct node_config *config)
 {
-    node->config.linger_ms = config->linger_ms;
     node->config.degraded_after_ms = config->degraded_after_ms;
     node->config.remove_dead_after_ms = config->remove_dead_after_ms;
     node->config.min_voters = config->min_voters;

@@ -52,10 +52,6 @@ struct node_config {
     bool bootstraps;
     uint32_t election_min_ms, election_max_ms, heartbeat_ms;
     uint32_t batch_entries; /* The most entries in one append message. */
-    /* The longest time for which the leader may delay new entries to a follower, in order to send
-     * several in one message.  There is no delay for the followers that the leader needs for a
-     * majority. */
-    uint32_t linger_ms;
     /* The node counts as degraded once its disk, network or clock has performed badly for this
      * long.  "Badly" means much worse than on a majority of the voters.  0 turns the check off. */
     uint32_t degraded_after_ms;
@@ -161,7 +157,7 @@ void node_free(struct node *node);
 struct network_events node_network_events(struct node *node);
 
 /* Takes new values for the settings that may change while the node runs: degraded_after_ms,
- * linger_ms, flush_ms, log_keep, quota, snapshot_rate, write_buffer_bytes, scrub_ms,
+ * flush_ms, log_keep, quota, snapshot_rate, write_buffer_bytes, scrub_ms,
  * leader_priority, remove_dead_after_ms, min_voters, history_bytes and history_age_ms.  Ignores the
  * other fields of `config`. */
 void node_reconfigure(struct node *node, const struct node_config *config);
@@ -410,8 +406,6 @@ struct node_member {
     /* The time since the member's last message.  It is UINT64_MAX if none has arrived, and 0 for
      * this node itself. */
     uint64_t silence_ms;
-    /* On the leader, the average time until the member acknowledges entries, or 0 if unknown. */
-    uint64_t acknowledge_us;
     /* True if this node has a measurement of the round trip to the member, or if the member is this
      * node.  If false, `round_trip_us`, `clock_ahead_ms` and `measured` are 0. */
     bool is_measured;

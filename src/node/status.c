@@ -226,8 +226,6 @@ uint32_t node_members(const struct node *node, struct node_member *out)
         }
         const struct peer *peer = peers_find(node, at->id);
         member->blocked = peer != NULL && peer->is_blocked;
-        if (peer != NULL && node->role == RAFT_LEADER)
-            member->acknowledge_us = peer->pace.ack_us;
         /* The initial configuration does not say which members are witnesses.  So a member also
          * counts as a witness if its own status report says so. */
         member->witness =

@@ -52,8 +52,6 @@ enum {
     /* While the connection's output buffer holds this many bytes, further messages stay in the
      * queue. */
     UNWRITTEN_MAX = 1024 * 1024,
-    /* Once this many bytes are queued, they are sent without waiting for a larger batch. */
-    LINGER_BYTES = 64 * 1024,
     BACKOFF_MIN_MS = 50, /* The first delay before a reconnect.  Each further failure doubles it. */
     BACKOFF_MAX_MS = 1000,
     /* During a rotation of the TLS keys, a peer may lack this node's preferred key, and the link
@@ -64,7 +62,6 @@ enum {
 };
 
 static void on_timer(evutil_socket_t fd, short what, void *arg);
-static void on_lingered(evutil_socket_t fd, short what, void *arg);
 
 void link_init(struct link *link, struct endpoint *endpoint, struct address *to, enum lane lane)
 {
@@ -77,7 +74,6 @@ void link_init(struct link *link, struct endpoint *endpoint, struct address *to,
         to->control = link;
     link->backoff_ms = BACKOFF_MIN_MS;
     link->timer = http_event_new(endpoint->base, 0, -1, 0, on_timer, link);
-    link->linger = http_event_new(endpoint->base, 0, -1, 0, on_lingered, link);
     frame_queue_init(&link->queue, control ? CONTROL_FRAMES_MAX : BULK_FRAMES_MAX,
                      control ? CONTROL_BYTES_MAX : BULK_BYTES_MAX);
 }
@@ -112,7 +108,6 @@ void link_fini(struct link *link)
 {
     disconnect(link);
     event_free(link->timer);
-    event_free(link->linger);
     frame_queue_fini(&link->queue);
 }
 
@@ -263,8 +258,6 @@ static void write_bodies(struct link *link)
 
 static void send_queued(struct link *link)
 {
-    event_del(link->linger);
-    link->urgent = false;
     link->overflowed = false;
     write_bodies(link);
     http_write_now(link->bev);
@@ -811,10 +804,9 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     }
 }
 
-void link_push(struct link *link, struct blob *frame, bool urgent)
+void link_push(struct link *link, struct blob *frame)
 {
     uint32_t dropped = frame_queue_push(&link->queue, frame);
-    link->urgent = link->urgent || urgent;
     if (dropped > 0) {
         link->endpoint->stats.frames_dropped += dropped;
         link->lost = link->lost || !link->overflowed;
@@ -835,27 +827,8 @@ void link_flush(struct link *link)
         (link->queue.n > 0 || needs_padding_test(link) || must_resolve_duplicate)) {
         connect_link(link);
     } else if (link->state == LINK_OPEN && link->queue.n > 0 && link->endpoint->own.may_send) {
-        struct timeval delay = { link->linger_ms / 1000, link->linger_ms % 1000 * 1000 };
-        if (link->linger_ms == 0 || link->urgent || link->queue.bytes >= LINGER_BYTES)
-            send_queued(link);
-        else if (!event_pending(link->linger, EV_TIMEOUT, NULL))
-            event_add(link->linger, &delay);
+        send_queued(link);
     }
-}
-
-static void on_lingered(evutil_socket_t fd, short what, void *arg)
-{
-    struct link *link = arg;
-    (void)fd, (void)what;
-    link->urgent = true;
-    link_flush(link);
-}
-
-void link_linger(struct link *link, uint32_t ms)
-{
-    link->linger_ms = ms;
-    if (ms == 0)
-        link_flush(link);
 }
 
 uint64_t link_backlog(const struct link *link)

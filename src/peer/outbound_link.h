@@ -82,10 +82,6 @@ struct link {
      * not confirmed it yet. */
     bool padding_in_flight;
     struct frame_queue queue;
-    /* This timer is pending while queued messages are delayed to form a larger batch. */
-    struct event *linger;
-    uint32_t linger_ms; /* How long messages may be delayed for batching.  0 turns the delay off. */
-    bool urgent; /* True if the queued messages must be sent without the delay for batching. */
     /* True if the queue has overflowed and dropped messages since the link last sent something.
      * Only the first such drop sets `lost` (below). */
     bool overflowed;
@@ -126,15 +122,11 @@ struct address {
 
 void link_init(struct link *link, struct endpoint *endpoint, struct address *to, enum lane lane);
 void link_fini(struct link *link);
-/* Queues `frame`, and takes over the caller's reference to it.  An `urgent` frame is not delayed
- * for batching. */
-void link_push(struct link *link, struct blob *frame, bool urgent);
-/* Sends the queued frames, or starts to connect if the link is closed.  Does nothing while the
- * frames are delayed for batching, or while the link waits after a failure. */
+/* Queues `frame`, and takes over the caller's reference to it. */
+void link_push(struct link *link, struct blob *frame);
+/* Sends the queued frames, or starts to connect if the link is closed.  Does nothing while the link
+ * waits after a failure. */
 void link_flush(struct link *link);
-/* Sets how long small amounts of data may be delayed to form larger batches.  0 sends the queued
- * frames now. */
-void link_linger(struct link *link, uint32_t ms);
 /* Returns the number of unsent bytes in the link's queue and in the connection's output buffer. */
 uint64_t link_backlog(const struct link *link);
 /* Lets the link reconnect without waiting for its backoff to end.  Call when the peer has shown

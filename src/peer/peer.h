@@ -62,14 +62,10 @@ struct link_status {
 
 struct network_ops {
     /* Queues one encoded frame for the peer `to`, and takes over the caller's reference to `frame`.
-     * If the queue is full, its oldest frame is dropped.  An `urgent` frame is never delayed for
-     * batching (see `linger`). */
-    void (*send)(struct network *, raft_id to, enum lane, bool urgent, struct blob *frame);
+     * If the queue is full, its oldest frame is dropped. */
+    void (*send)(struct network *, raft_id to, enum lane, struct blob *frame);
     /* Sends the queued frames now, instead of at the end of the event loop's iteration. */
     void (*flush)(struct network *);
-    /* Allows small amounts of data on the bulk connection to this peer to wait up to `ms`, so that
-     * they are sent in batches.  0 turns the delay off, and sends the waiting frames now. */
-    void (*linger)(struct network *, raft_id to, uint32_t ms);
     /* Adds a peer, or changes its address.  `address` has the form host:port, and is copied. */
     void (*set_peer)(struct network *, raft_id id, const char *address);
     /* Removes a peer, and drops the frames queued for it.  Does nothing if the id is unknown. */

@@ -80,13 +80,12 @@ static struct transport *transport_of(struct network *network)
     return (struct transport *)(void *)network;
 }
 
-static void send_frame(struct network *network, raft_id to, enum lane lane, bool urgent,
-                       struct blob *frame)
+static void send_frame(struct network *network, raft_id to, enum lane lane, struct blob *frame)
 {
     struct transport *transport = transport_of(network);
     struct peer_links *peer = peer_table_find(&transport->peers, to);
     if (peer != NULL && frame->size <= PEER_BODY_MAX - ENVELOPE_SIZE) {
-        link_push(&peer->links[lane], frame, urgent);
+        link_push(&peer->links[lane], frame);
         return;
     }
     log_debug("a frame was not sent", "to=%016" PRIx64 " bytes=%zu", to, frame->size);
@@ -100,13 +99,6 @@ static void flush_now(struct network *network)
     for (uint32_t i = 0; i < peers->n; i++)
         for (int lane = 0; lane < LANES; lane++)
             link_flush(&peers->at[i]->links[lane]);
-}
-
-static void linger(struct network *network, raft_id to, uint32_t ms)
-{
-    struct peer_links *peer = peer_table_find(&transport_of(network)->peers, to);
-    if (peer != NULL)
-        link_linger(&peer->links[LANE_BULK], ms);
 }
 
 static void set_peer(struct network *network, raft_id id, const char *address)
@@ -146,7 +138,6 @@ static void get_status(struct network *network, raft_id id, struct link_status *
 
 static const struct network_ops ops = { .send = send_frame,
                                         .flush = flush_now,
-                                        .linger = linger,
                                         .set_peer = set_peer,
                                         .forget_peer = forget_peer,
                                         .status = get_status };

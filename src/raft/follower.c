@@ -1,4 +1,5 @@
-/* follower.c - handles the appends, commits and heartbeats that a follower receives from its leader.
+/* follower.c - handles the appends, commits and heartbeats that a follower receives from its
+ * leader.
  *
  * This is the "Receiver implementation" of the AppendEntries RPC in the paper's Figure 2.  Unlike
  * in the paper, heartbeats are separate messages.  Their replies say nothing about the log, and so

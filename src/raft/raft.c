@@ -8,7 +8,6 @@
 
 #include <base/panic.h>
 #include <raft/election.h>
-#include <raft/follower.h>
 #include <raft/heartbeat.h>
 #include <raft/joint_consensus.h>
 #include <raft/leader_transfer.h>

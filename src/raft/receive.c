@@ -139,7 +139,8 @@ static bool is_non_member_reply(const struct raft *r, const struct raft_msg *msg
 static bool is_possible(const struct raft *r, const struct raft_msg *msg)
 {
     bool this_term = msg->term == r->term;
-    bool needs_log = msg->type == RAFT_APPEND || msg->type == RAFT_COMMIT || msg->type == RAFT_SNAPSHOT;
+    bool needs_log =
+        msg->type == RAFT_APPEND || msg->type == RAFT_COMMIT || msg->type == RAFT_SNAPSHOT;
     if (r->config.witness && needs_log)
         return false;
     if (!r->config.witness && msg->type == RAFT_MARK)

@@ -171,7 +171,7 @@ class Commands(unittest.TestCase):
             set(re.findall(r"(?m)^  (--[a-z-]+)", help_text("server", way))) for way in ("--help", "--help-all")
         )
         self.assertEqual(short - full, {"--help-all"})
-        self.assertIn("--linger", full - short)
+        self.assertIn("--log-keep", full - short)
         self.assertIn("--peers", short)
 
     def test_long_help_texts_have_sections_and_fit_into_100_columns(self):

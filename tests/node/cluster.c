@@ -30,9 +30,7 @@ enum { QUEUE_LOG, QUEUE_STATE, QUEUE_SNAPSHOT, DISK_QUEUES };
 struct outgoing { /* frames of one turn to one peer on one lane */
     struct blob *frames[512];
     uint32_t n;
-    uint32_t linger_ms; /* as the node wishes */
-    uint64_t until_ms;  /* what is queued waits for more; 0: it does not */
-    uint64_t posted;    /* how often something left */
+    uint64_t posted; /* how often something left */
     uint64_t last_arrival_ms;
 };
 
@@ -143,13 +141,11 @@ static uint32_t index_of(struct cluster *cluster, raft_id id)
     return i;
 }
 
-static void net_send(struct network *network, raft_id to, enum lane lane, bool answer,
-                     struct blob *frame)
+static void net_send(struct network *network, raft_id to, enum lane lane, struct blob *frame)
 {
     struct member *member = (struct member *)network;
     uint32_t slot = index_of(member->cluster, to);
     struct outgoing *out = &member->out[slot % CLUSTER_NODES_MAX][lane];
-    (void)answer;
     if (out->n == 512 || slot == member->cluster->options.n)
         blob_unref(frame);
     else
@@ -173,20 +169,8 @@ static void net_flush(struct network *network)
     (void)network;
 }
 
-static void net_linger(struct network *network, raft_id to, uint32_t ms)
-{
-    struct member *member = (struct member *)network;
-    struct outgoing *out =
-        &member->out[index_of(member->cluster, to) % CLUSTER_NODES_MAX][LANE_BULK];
-    out->linger_ms = ms;
-    if (ms == 0 && out->until_ms != 0) {
-        out->until_ms = member->cluster->now_ms; /* leaves with this turn */
-        member->woken = true;
-    }
-}
-
-static const struct network_ops net_ops = { net_send,     net_flush,       net_linger,
-                                            net_set_peer, net_forget_peer, NULL };
+static const struct network_ops net_ops = { net_send, net_flush, net_set_peer, net_forget_peer,
+                                            NULL };
 
 static void enqueue(struct cluster *cluster, struct packet *packet)
 {
@@ -351,7 +335,6 @@ static void start(struct cluster *cluster, uint32_t i)
         .election_max_ms = 300,
         .heartbeat_ms = 50,
         .batch_entries = 100,
-        .linger_ms = cluster->options.linger_ms,
         .flush_ms = 1000,
         .log_keep = cluster->options.log_keep > 0 ? cluster->options.log_keep : UINT64_MAX,
         .log_keep_bytes = UINT64_MAX,
@@ -479,8 +462,6 @@ static void drop_outgoing(struct member *member)
             struct outgoing *out = &member->out[to][lane];
             while (out->n > 0)
                 blob_unref(out->frames[--out->n]);
-            out->linger_ms = 0;
-            out->until_ms = 0;
         }
 }
 
@@ -552,19 +533,6 @@ static size_t unwritten(const struct memory_disk *disk, int queue)
                                    : memory_disk_unwritten(disk, queue == QUEUE_STATE);
 }
 
-/* True: what is queued waits for more. */
-static bool lingers(struct member *member, uint32_t to, enum lane lane)
-{
-    struct outgoing *out = &member->out[to][lane];
-    uint64_t now_ms = member->cluster->now_ms;
-    if (out->linger_ms > 0 && out->until_ms == 0)
-        out->until_ms = now_ms + out->linger_ms;
-    if (now_ms < out->until_ms)
-        return true;
-    out->until_ms = 0;
-    return false;
-}
-
 static void turn(struct member *member)
 {
     struct cluster *cluster = member->cluster;
@@ -582,7 +550,7 @@ static void turn(struct member *member)
         return;
     for (uint32_t to = 0; to < cluster->options.n; to++)
         for (int lane = 0; lane < LANES; lane++)
-            if (member->out[to][lane].n > 0 && !lingers(member, to, (enum lane)lane))
+            if (member->out[to][lane].n > 0)
                 post(member, to, (enum lane)lane);
     for (int queue = 0; queue < DISK_QUEUES; queue++)
         if (!member->held && member->disk_at_ms[queue] == 0 && unwritten(member->disk, queue) > 0)
@@ -611,10 +579,6 @@ static uint64_t next_event(struct cluster *cluster)
         for (int queue = 0; queue < DISK_QUEUES; queue++)
             if (member->disk_at_ms[queue] != 0 && member->disk_at_ms[queue] < next)
                 next = member->disk_at_ms[queue];
-        for (uint32_t to = 0; to < CLUSTER_NODES_MAX; to++)
-            if (member->out[to][LANE_BULK].until_ms != 0 &&
-                member->out[to][LANE_BULK].until_ms < next)
-                next = member->out[to][LANE_BULK].until_ms;
     }
     return next;
 }
@@ -709,11 +673,6 @@ bool cluster_run_until(struct cluster *cluster, bool (*condition)(struct cluster
 struct node *cluster_node(struct cluster *cluster, uint32_t i)
 {
     return cluster->members[i].node;
-}
-
-uint32_t cluster_linger(struct cluster *cluster, uint32_t from, uint32_t to)
-{
-    return cluster->members[from].out[to][LANE_BULK].linger_ms;
 }
 
 uint64_t cluster_bulk_sends(struct cluster *cluster, uint32_t from, uint32_t to)

@@ -25,7 +25,6 @@ struct cluster_options {
     uint32_t loss_percent, duplicate_percent;
     uint32_t disk_min_ms, disk_max_ms; /* of one write */
     uint32_t slow_turns;               /* a millisecond passes per this many clock reads; 0: none */
-    uint32_t linger_ms;                /* the nodes' */
     uint64_t log_keep;                 /* entries; 0: all */
     uint32_t snapshot_chunk;           /* bytes; 0: the node's default */
     uint64_t snapshot_rate;            /* bytes a second; 0: unlimited */
@@ -92,9 +91,7 @@ const char *cluster_refused(struct cluster *cluster, uint32_t i); /* why, or NUL
 /* Cuts or heals one direction. */
 void cluster_link(struct cluster *cluster, uint32_t from, uint32_t to, bool up);
 void cluster_isolate(struct cluster *cluster, uint32_t i, bool isolated);
-/* How long what `from` has for `to` on the bulk lane may wait for more; how often something left on
- * it. */
-uint32_t cluster_linger(struct cluster *cluster, uint32_t from, uint32_t to);
+/* Returns how many bodies `from` has sent to `to` on the bulk lane. */
 uint64_t cluster_bulk_sends(struct cluster *cluster, uint32_t from, uint32_t to);
 void cluster_set_loss(struct cluster *cluster, uint32_t percent);
 void cluster_hold_disk(struct cluster *cluster, uint32_t i, bool held);

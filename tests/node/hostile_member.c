@@ -95,7 +95,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
         struct blob *frame = hostile_frame(h, to);
         if (hostile_random(h, DAMAGED_IN) == 0)
             frame = damage(h, frame);
-        p->network->ops->send(p->network, to, (enum lane)hostile_random(h, LANES), true, frame);
+        p->network->ops->send(p->network, to, (enum lane)hostile_random(h, LANES), frame);
         p->sent++;
         if (p->bodies > 0 && p->frames_left > 0)
             p->frames_left--;

@@ -17,17 +17,17 @@ struct blob *frame_of(const char *text, size_t size)
     return blob;
 }
 
-void send_text(struct node *from, struct node *to, enum lane lane, bool response, const char *text)
+void send_text(struct node *from, struct node *to, enum lane lane, const char *text)
 {
     struct network *network = transport_network(from->transport);
-    network->ops->send(network, to->id, lane, response, frame_of(text, strlen(text)));
+    network->ops->send(network, to->id, lane, frame_of(text, strlen(text)));
 }
 
 static void reply_to_question(struct node *node)
 {
     node->question[0] = '!';
     struct network *network = transport_network(node->transport);
-    network->ops->send(network, node->asker, LANE_BULK, true,
+    network->ops->send(network, node->asker, LANE_BULK,
                        frame_of(node->question, strlen(node->question)));
 }
 
@@ -69,7 +69,7 @@ static enum verdict on_body(void *arg, const struct envelope *envelope, struct b
     ck_assert_ptr_eq(frames.data, body->data + ENVELOPE_SIZE);
     if (node->notifies != 0) {
         struct network *network = transport_network(node->transport);
-        network->ops->send(network, node->notifies, LANE_BULK, false, frame_of("note", 4));
+        network->ops->send(network, node->notifies, LANE_BULK, frame_of("note", 4));
         network->ops->flush(network);
     }
     if (node->verdict != VERDICT_ACCEPTED) {

@@ -49,7 +49,7 @@ void peers_setup(void);
 void peers_teardown(void);
 
 struct blob *frame_of(const char *text, size_t size);
-void send_text(struct node *from, struct node *to, enum lane lane, bool response, const char *text);
+void send_text(struct node *from, struct node *to, enum lane lane, const char *text);
 void node_open(struct node *node, uint16_t port);
 void node_start(struct node *node);
 void set_peer_address(struct node *node, struct node *peer, const char *host, uint16_t port);

@@ -31,7 +31,7 @@ static void start_hidden(struct node *node, const char *advertised, uint16_t por
 
 static void greet(struct node *node)
 {
-    send_text(node, open_node, LANE_CONTROL, false, "hello");
+    send_text(node, open_node, LANE_CONTROL, "hello");
     WAIT(open_node->frames, open_node->frames + 1);
 }
 
@@ -59,7 +59,7 @@ static void teardown(void)
 static bool has_received(void *node)
 {
     if (link_to_hidden(LANE_CONTROL)->queue.n == 0)
-        send_text(open_node, node, LANE_CONTROL, false, "heartbeat");
+        send_text(open_node, node, LANE_CONTROL, "heartbeat");
     return ((struct node *)node)->frames > 0;
 }
 
@@ -110,11 +110,11 @@ TEST(large_frames_and_replies_travel_on_a_call_back)
     connect_hidden();
     uint64_t before = hidden.bytes;
     for (int i = 0; i < 12; i++)
-        network->ops->send(network, hidden.id, LANE_BULK, false, frame_of("big", 1024 * 1024));
-    send_text(open_node, &hidden, LANE_BULK, false, "?all there");
+        network->ops->send(network, hidden.id, LANE_BULK, frame_of("big", 1024 * 1024));
+    send_text(open_node, &hidden, LANE_BULK, "?all there");
     WAIT(open_node->responses, 1);
     ck_assert_uint_ge(hidden.bytes - before, 12 * 1024 * 1024);
-    send_text(&hidden, open_node, LANE_BULK, false, "?and back");
+    send_text(&hidden, open_node, LANE_BULK, "?and back");
     WAIT(hidden.responses, 1);
 }
 
@@ -143,7 +143,7 @@ TEST(a_peer_that_calls_back_and_falls_silent_is_given_up)
 {
     set_peer_address(open_node, &hidden, "127.0.0.1", 1);
     int fd = forge_call("/raft/bulk", link_nonce(link_to_hidden(LANE_BULK)), 101);
-    send_text(open_node, &hidden, LANE_BULK, false, "may have arrived");
+    send_text(open_node, &hidden, LANE_BULK, "may have arrived");
     WAIT(open_node->unreachable[LANE_BULK], 1);
     ck_assert_uint_eq(open_node->unsent, 0);
     close(fd);
@@ -155,7 +155,7 @@ TEST(a_refusal_does_not_arrive_through_a_call_back)
     connect_hidden();
     uint32_t lost = open_node->unreachable[LANE_BULK];
     hidden.verdict = VERDICT_REFUSED;
-    send_text(open_node, &hidden, LANE_BULK, false, "refused");
+    send_text(open_node, &hidden, LANE_BULK, "refused");
     WAIT(open_node->unreachable[LANE_BULK], lost + 1);
     ck_assert_uint_eq(open_node->refused, 0);
 }
@@ -197,7 +197,7 @@ LOOP_TEST(hostile_requests_for_calls_cause_one_call_at_a_time, 0, 3)
     bool closed;
     int listener = tool_listen(&port);
     set_peer_address(open_node, &hidden, "127.0.0.1", port);
-    send_text(open_node, &hidden, LANE_CONTROL, false, "hello");
+    send_text(open_node, &hidden, LANE_CONTROL, "hello");
     int stream = accept_greeting(listener, "POST /raft/control");
     upgrade(stream);
     for (size_t i = 0; i < sizeof request; i++) {
@@ -331,7 +331,7 @@ static uint64_t blocked_ms_while_sending(uint32_t *sent)
     struct network *network = transport_network(open_node->transport);
     if (*sent <= open_node->unreachable[LANE_BULK]) {
         *sent = open_node->unreachable[LANE_BULK] + 1;
-        network->ops->send(network, hidden.id, LANE_BULK, false, frame_of("entry", LARGE));
+        network->ops->send(network, hidden.id, LANE_BULK, frame_of("entry", LARGE));
     }
     return status_of_hidden().blocked_ms;
 }

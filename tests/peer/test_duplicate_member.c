@@ -80,7 +80,7 @@ static void keep_sending(struct node *from, struct node *to, const char *text)
     struct peer_links *peer =
         from->transport != NULL ? peer_table_find(&from->transport->peers, to->id) : NULL;
     if (peer != NULL && peer->links[LANE_CONTROL].queue.n == 0)
-        send_text(from, to, LANE_CONTROL, false, text);
+        send_text(from, to, LANE_CONTROL, text);
 }
 
 /* Each member's `trail` shows whose frames it has accepted: O for the original, C for the copy. */

@@ -15,8 +15,8 @@ TEST_SETTINGS(.set_up = peers_setup, .tear_down = peers_teardown);
 
 TEST(frames_travel_both_ways)
 {
-    send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "a to b");
-    send_text(&nodes[1], &nodes[0], LANE_BULK, false, "b to a");
+    send_text(&nodes[0], &nodes[1], LANE_CONTROL, "a to b");
+    send_text(&nodes[1], &nodes[0], LANE_BULK, "b to a");
     WAIT(nodes[1].frames, 1);
     WAIT(nodes[0].frames, 1);
     ck_assert_str_eq(nodes[1].last, "a to b");
@@ -28,7 +28,7 @@ TEST(frames_of_one_event_loop_iteration_are_sent_together)
     char text[32];
     for (int i = 0; i < 100; i++) {
         snprintf(text, sizeof text, "frame %d", i);
-        send_text(&nodes[0], &nodes[1], LANE_BULK, false, text);
+        send_text(&nodes[0], &nodes[1], LANE_BULK, text);
     }
     WAIT(nodes[1].frames, 100);
     ck_assert_str_eq(nodes[1].first, "frame 0");
@@ -42,7 +42,7 @@ TEST(a_reply_may_be_immediate_or_delayed)
 {
     for (int i = 0; i < 20; i++) {
         nodes[1].late = i % 2 == 1;
-        send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?question");
+        send_text(&nodes[0], &nodes[1], LANE_BULK, "?question");
         WAIT(nodes[0].responses, (uint32_t)i + 1);
     }
     ck_assert_str_eq(nodes[0].last, "!question");
@@ -54,7 +54,7 @@ TEST(peer_connections_have_the_highest_event_priority_at_both_ends)
 {
     const struct connection *taken;
     uint32_t n = 0;
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?question");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "?question");
     WAIT(nodes[0].responses, 1);
     struct peer_links *peer = peer_table_find(&nodes[0].transport->peers, nodes[1].id);
     ck_assert_int_eq(bufferevent_get_priority(peer->links[LANE_BULK].bev), 0);
@@ -67,10 +67,10 @@ TEST(peer_connections_have_the_highest_event_priority_at_both_ends)
 
 TEST(control_and_bulk_traffic_do_not_block_each_other)
 {
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "parked");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "parked");
     WAIT(nodes[1].frames, 1);
     uint64_t start = clock_monotonic_ms();
-    send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "urgent");
+    send_text(&nodes[0], &nodes[1], LANE_CONTROL, "urgent");
     WAIT(nodes[1].frames, 2);
     ck_assert_uint_lt(clock_monotonic_ms() - start, 200);
 }
@@ -79,7 +79,7 @@ TEST(replies_are_sent_immediately)
 {
     uint64_t start = clock_monotonic_ms();
     for (uint32_t i = 1; i <= 10; i++) {
-        send_text(&nodes[0], &nodes[1], LANE_CONTROL, true, "!unasked");
+        send_text(&nodes[0], &nodes[1], LANE_CONTROL, "!unasked");
         WAIT(nodes[1].responses, i);
     }
     ck_assert_uint_lt(clock_monotonic_ms() - start, 200);
@@ -92,11 +92,11 @@ TEST(a_full_queue_drops_its_oldest_frames_and_reports_it_once)
     uint16_t port = nodes[1].port;
     transport_free(nodes[1].transport);
     nodes[1].transport = NULL;
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "lost with its exchange");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "lost with its exchange");
     WAIT(nodes[0].unreachable[LANE_BULK], 1);
     for (int i = 0; i < 17000; i++) {
         snprintf(text, sizeof text, "frame %d", i);
-        send_text(&nodes[0], &nodes[1], LANE_BULK, false, text);
+        send_text(&nodes[0], &nodes[1], LANE_BULK, text);
     }
     uint32_t before = nodes[0].unreachable[LANE_BULK];
     ck_assert_uint_eq(stats_of(&nodes[0]).frames_dropped, 17000 - 16 * 1024);
@@ -114,7 +114,7 @@ TEST(a_queue_is_bounded_by_bytes_too)
     struct network *network = transport_network(nodes[0].transport);
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1); /* a closed port */
     for (int i = 0; i < 60; i++)
-        network->ops->send(network, nodes[1].id, LANE_BULK, false, frame_of("x", 1024 * 1024));
+        network->ops->send(network, nodes[1].id, LANE_BULK, frame_of("x", 1024 * 1024));
     uint64_t dropped = stats_of(&nodes[0]).frames_dropped;
     ck_assert_msg(dropped >= 24 && dropped <= 25, "%llu", (unsigned long long)dropped);
 }
@@ -147,7 +147,7 @@ TEST(a_peer_that_does_not_open_a_stream_gets_no_frames)
     uint16_t port;
     int listener = tool_listen(&port);
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", port);
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "kept");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "kept");
     int fd = accept_one(listener);
     respond_to_request(fd, "HTTP/1.1 200 OK\r\nContent-Length: 64");
     WAIT(nodes[0].unsent, 1);
@@ -169,7 +169,7 @@ TEST(peer_messages_may_be_sent_in_a_plain_http_post)
 TEST(a_refused_peer_receives_the_reason)
 {
     nodes[1].verdict = VERDICT_REFUSED;
-    send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "hello");
+    send_text(&nodes[0], &nodes[1], LANE_CONTROL, "hello");
     WAIT(nodes[0].refused, 1);
     ck_assert_str_eq(nodes[0].refusal.why.text, "this node takes nothing");
     ck_assert_uint_ge(stats_of(&nodes[0]).refused_out, 1);
@@ -179,7 +179,7 @@ TEST(a_refused_peer_receives_the_reason)
 TEST(frames_for_a_peer_that_refuses_the_handshake_count_as_unsent)
 {
     nodes[1].verdict = VERDICT_REFUSED;
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "never read");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "never read");
     WAIT(nodes[0].refused, 1);
     WAIT(nodes[0].unsent, 1);
     ck_assert_str_eq(nodes[0].last, "never read");
@@ -188,11 +188,11 @@ TEST(frames_for_a_peer_that_refuses_the_handshake_count_as_unsent)
 TEST(a_peer_that_is_not_ready_is_retried)
 {
     nodes[1].verdict = VERDICT_RETRY_LATER;
-    send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "too early");
+    send_text(&nodes[0], &nodes[1], LANE_CONTROL, "too early");
     WAIT(nodes[0].unreachable[LANE_CONTROL], 1);
     ck_assert_uint_eq(nodes[0].refused, 0);
     nodes[1].verdict = VERDICT_ACCEPTED;
-    send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "now");
+    send_text(&nodes[0], &nodes[1], LANE_CONTROL, "now");
     WAIT(nodes[1].frames, 1);
 }
 
@@ -201,18 +201,18 @@ TEST(a_peer_that_restarts_is_found_again)
     for (uint32_t round = 0; round < 5; round++) {
         uint16_t port = nodes[1].port;
         nodes[1].frames = 0;
-        send_text(&nodes[0], &nodes[1], LANE_BULK, false, "before");
-        send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "before");
+        send_text(&nodes[0], &nodes[1], LANE_BULK, "before");
+        send_text(&nodes[0], &nodes[1], LANE_CONTROL, "before");
         WAIT(nodes[1].frames, 2);
         transport_free(nodes[1].transport);
         uint32_t lost = nodes[0].unreachable[LANE_BULK];
-        send_text(&nodes[0], &nodes[1], LANE_BULK, false, "into the void");
+        send_text(&nodes[0], &nodes[1], LANE_BULK, "into the void");
         WAIT(nodes[0].unreachable[LANE_BULK], lost + 1);
         node_open(&nodes[1], port);
         set_peer_address(&nodes[1], &nodes[0], "127.0.0.1", nodes[0].port);
         node_start(&nodes[1]);
         nodes[1].frames = 0;
-        send_text(&nodes[0], &nodes[1], LANE_BULK, false, "after");
+        send_text(&nodes[0], &nodes[1], LANE_BULK, "after");
         WAIT(nodes[1].frames, 1);
         ck_assert_str_eq(nodes[1].last, "after");
     }
@@ -224,15 +224,15 @@ TEST(hearing_from_a_peer_ends_the_backoff)
     transport_free(nodes[1].transport);
     nodes[1].transport = NULL;
     for (uint32_t i = 1; i <= 6; i++) { /* until the backoff is long: 50, 100 ... 1000 ms */
-        send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "anyone?");
+        send_text(&nodes[0], &nodes[1], LANE_CONTROL, "anyone?");
         WAIT(nodes[0].unreachable[LANE_CONTROL], i);
     }
     node_open(&nodes[1], port);
     set_peer_address(&nodes[1], &nodes[0], "127.0.0.1", nodes[0].port);
     node_start(&nodes[1]);
-    send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "waiting");
+    send_text(&nodes[0], &nodes[1], LANE_CONTROL, "waiting");
     uint64_t start = clock_monotonic_ms();
-    send_text(&nodes[1], &nodes[0], LANE_CONTROL, false, "here I am");
+    send_text(&nodes[1], &nodes[0], LANE_CONTROL, "here I am");
     WAIT(nodes[1].frames, 1);
     ck_assert_uint_lt(clock_monotonic_ms() - start, 500);
 }
@@ -245,9 +245,9 @@ TEST(dead_peers_do_not_disturb_the_others)
     set_peer_address(&nodes[0], &nodes[2], "127.0.0.1", silent);
     uint64_t start = clock_monotonic_ms();
     for (uint32_t i = 1; i <= 50; i++) {
-        send_text(&nodes[0], &nodes[1], LANE_BULK, false, "dead");
-        send_text(&nodes[0], &nodes[2], LANE_BULK, false, "silent");
-        send_text(&nodes[0], &nodes[3], LANE_BULK, false, "?alive");
+        send_text(&nodes[0], &nodes[1], LANE_BULK, "dead");
+        send_text(&nodes[0], &nodes[2], LANE_BULK, "silent");
+        send_text(&nodes[0], &nodes[3], LANE_BULK, "?alive");
         WAIT(nodes[0].responses, i);
     }
     ck_assert_uint_lt(clock_monotonic_ms() - start, 1000);
@@ -259,8 +259,8 @@ TEST(dead_peers_do_not_disturb_the_others)
 TEST(unsent_frames_are_reported_to_the_node)
 {
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1); /* a closed port */
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "one");
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "two");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "one");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "two");
     WAIT(nodes[0].unreachable[LANE_BULK], 1);
     ck_assert_uint_eq(nodes[0].unsent, 2);
     ck_assert_str_eq(nodes[0].last, "two");
@@ -268,18 +268,18 @@ TEST(unsent_frames_are_reported_to_the_node)
     uint16_t silent;
     int fd = tool_listen(&silent); /* takes the greeting, never answers */
     set_peer_address(&nodes[0], &nodes[2], "127.0.0.1", silent);
-    send_text(&nodes[0], &nodes[2], LANE_BULK, false, "three");
+    send_text(&nodes[0], &nodes[2], LANE_BULK, "three");
     WAIT(nodes[0].unreachable[LANE_BULK], 2);
     ck_assert_uint_eq(nodes[0].unsent, 3);
     close(fd);
 
-    send_text(&nodes[0], &nodes[3], LANE_BULK, false, "?four"); /* arrives and is answered */
+    send_text(&nodes[0], &nodes[3], LANE_BULK, "?four"); /* arrives and is answered */
     WAIT(nodes[0].responses, 1);
     uint16_t port = nodes[3].port;
     transport_free(nodes[3].transport);
     nodes[3].transport = NULL;
     tool_turn(base, 50); /* the end of the connection is seen */
-    send_text(&nodes[0], &nodes[3], LANE_BULK, false, "five");
+    send_text(&nodes[0], &nodes[3], LANE_BULK, "five");
     WAIT(nodes[0].unsent, 4);
     ck_assert_str_eq(nodes[0].last, "five");
     node_open(&nodes[3], port);
@@ -291,7 +291,7 @@ TEST(a_peer_that_never_responds_times_out)
     int fd = tool_listen(&silent);
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", silent);
     uint64_t start = clock_monotonic_ms();
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "anyone?");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "anyone?");
     WAIT(nodes[0].unreachable[LANE_BULK], 1);
     uint64_t passed = clock_monotonic_ms() - start;
     ck_assert_msg(passed >= 1400 && passed < 4000, "%llu ms", (unsigned long long)passed);
@@ -303,9 +303,9 @@ TEST(a_peer_that_stops_answering_pings_times_out)
 {
     uint16_t port;
     int listener = tool_listen(&port);
-    send_text(&nodes[0], &nodes[2], LANE_BULK, false, "this one is only idle");
+    send_text(&nodes[0], &nodes[2], LANE_BULK, "this one is only idle");
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", port);
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "heard");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "heard");
     int fd = accept_one(listener);
     uint64_t start = clock_monotonic_ms();
     respond_to_request(fd, "HTTP/1.1 101 Switching Protocols");
@@ -327,18 +327,18 @@ LOOP_TEST(a_peer_that_replaces_an_open_connection_gets_only_one_more_ping, 0, 2)
     int listener = tool_listen(&port), fd = -1;
     struct link *ours = &peer_table_find(&nodes[0].transport->peers, nodes[1].id)->links[LANE_BULK];
     struct link *theirs = peer_table_find(&nodes[1].transport->peers, nodes[0].id)->links;
-    send_text(&nodes[1], &nodes[0], LANE_CONTROL, false, "first");
+    send_text(&nodes[1], &nodes[0], LANE_CONTROL, "first");
     WAIT(nodes[0].frames, 1);
     if (is_cut)
         set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", port);
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "heard");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "heard");
     if (is_cut)
         respond_to_request(fd = accept_one(listener), "HTTP/1.1 101 Switching Protocols");
     while (ours->state != LINK_OPEN)
         tool_turn(base, 1);
     int kept = dup(bufferevent_getfd(theirs->bev));
     link_reset(theirs);
-    send_text(&nodes[1], &nodes[0], LANE_CONTROL, false, "second");
+    send_text(&nodes[1], &nodes[0], LANE_CONTROL, "second");
     WAIT(nodes[0].frames, 2);
     if (is_cut) {
         ck_assert(ours->pings == PINGS_MAX || nodes[0].unreachable[LANE_BULK] == 1);
@@ -368,8 +368,7 @@ TEST(a_body_may_take_longer_than_the_timeout_while_its_bytes_arrive)
     uint16_t port;
     int listener = tool_listen(&port);
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", port);
-    network->ops->send(network, nodes[1].id, LANE_BULK, false,
-                       frame_of("slow", 100 * sizeof bytes));
+    network->ops->send(network, nodes[1].id, LANE_BULK, frame_of("slow", 100 * sizeof bytes));
     ck_assert_uint_ge(status_of(&nodes[0], &nodes[1]).backlog_bytes, 100 * sizeof bytes);
     int near = accept_one(listener), far = tool_connect(nodes[1].port);
     bool receiving = false;
@@ -392,7 +391,7 @@ TEST(a_body_may_take_longer_than_the_timeout_while_its_bytes_arrive)
 TEST(another_node_at_the_address_is_not_taken_for_the_peer)
 {
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", nodes[2].port);
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?who are you");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "?who are you");
     WAIT(nodes[0].unreachable[LANE_BULK], 1);
     ck_assert_uint_eq(nodes[0].responses, 0);
     ck_assert_uint_eq(stats_of(&nodes[0]).refused_in, 1);
@@ -401,29 +400,29 @@ TEST(another_node_at_the_address_is_not_taken_for_the_peer)
 TEST(a_peer_may_change_its_address)
 {
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1);
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "nobody there");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "nobody there");
     WAIT(nodes[0].unreachable[LANE_BULK], 1);
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", nodes[1].port);
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "there");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "there");
     WAIT(nodes[1].frames, 1);
 }
 
 TEST(names_in_the_hosts_file_are_resolved)
 {
     set_peer_address(&nodes[0], &nodes[1], "localhost", nodes[1].port);
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?by name");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "?by name");
     WAIT(nodes[0].responses, 1);
 }
 
 TEST(an_unresolvable_name_is_an_unreachable_peer)
 {
     set_peer_address(&nodes[0], &nodes[1], "no-such-host.invalid", nodes[1].port);
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "by name");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "by name");
     WAIT(nodes[0].unreachable[LANE_BULK], 1);
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "again");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "again");
     WAIT(nodes[0].unreachable[LANE_BULK], 2);
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", nodes[1].port);
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?by address");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "?by address");
     WAIT(nodes[0].responses, 1);
 }
 
@@ -431,8 +430,8 @@ TEST(large_frames_arrive_intact_in_messages_within_the_size_limit)
 {
     struct network *network = transport_network(nodes[0].transport);
     for (int i = 0; i < 12; i++)
-        network->ops->send(network, nodes[1].id, LANE_BULK, false, frame_of("big", 1024 * 1024));
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "last");
+        network->ops->send(network, nodes[1].id, LANE_BULK, frame_of("big", 1024 * 1024));
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "last");
     WAIT(nodes[1].frames, 13);
     ck_assert_str_eq(nodes[1].last, "last");
     ck_assert_uint_eq(nodes[1].bytes, 12 * 1024 * 1024 + 4);
@@ -444,7 +443,7 @@ TEST(large_frames_arrive_intact_in_messages_within_the_size_limit)
 TEST(no_round_trip_waits_for_a_delayed_tcp_ack)
 {
     int ends = 0;
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "?");
     WAIT(nodes[0].responses, 1);
     for (int fd = 3; fd < 1024; fd++) {
         struct sockaddr_storage peer;
@@ -503,11 +502,11 @@ TEST(replayed_request_gets_no_reply)
 {
     char got[2048];
     int fds[10];
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?first");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "?first");
     WAIT(nodes[0].responses, 1);
     nodes[1].late = true; /* time enough for another to wait for the answer */
     for (uint32_t i = 0; i < 10; i++) {
-        send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?question");
+        send_text(&nodes[0], &nodes[1], LANE_BULK, "?question");
         WAIT(nodes[1].frames, 2 * i + 2);
         fds[i] = captured_body("overheard", &nodes[0], &nodes[1], got, sizeof got);
         ck_assert_ptr_nonnull(strstr(got, "HTTP/1.1 200 "));
@@ -525,7 +524,7 @@ TEST(a_peer_connects_although_others_fill_the_connection_limit)
     static int fds[CROWD];
     for (int i = 0; i < CROWD; i++)
         fds[i] = tool_connect(nodes[1].port);
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?through the crowd");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "?through the crowd");
     WAIT(nodes[0].responses, 1);
     for (int i = 0; i < CROWD; i++)
         close(fds[i]);
@@ -552,8 +551,8 @@ TEST(before_the_start_nothing_is_delivered_and_nothing_is_lost)
     node_open(&early, 0);
     set_peer_address(&nodes[0], &early, "127.0.0.1", early.port);
     set_peer_address(&early, &nodes[0], "127.0.0.1", nodes[0].port);
-    send_text(&nodes[0], &early, LANE_BULK, false, "early bird");
-    send_text(&early, &nodes[0], LANE_BULK, false, "queued");
+    send_text(&nodes[0], &early, LANE_BULK, "early bird");
+    send_text(&early, &nodes[0], LANE_BULK, "queued");
     tool_turn(base, 100);
     ck_assert_uint_eq(early.frames + nodes[0].frames, 0);
     node_start(&early);

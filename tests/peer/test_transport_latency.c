@@ -29,7 +29,7 @@ static uint64_t send_in_sequence(void)
     memset(nodes[1].trail, 0, sizeof nodes[1].trail);
     for (int i = 0; i < FRAMES; i++) {
         snprintf(text, sizeof text, "frame %d", i);
-        send_text(&nodes[0], &nodes[1], LANE_BULK, false, text);
+        send_text(&nodes[0], &nodes[1], LANE_BULK, text);
         tool_turn(base, EVERY_MS);
     }
     WAIT(nodes[1].frames, FRAMES);
@@ -41,7 +41,7 @@ static void connect_peers(void)
 {
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", delay_port(delay));
     nodes[1].frames = 0;
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "hello");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, "hello");
     WAIT(nodes[1].frames, 1);
 }
 
@@ -51,21 +51,6 @@ TEST(peer_messages_are_pipelined_on_a_slow_link)
 {
     connect_peers();
     ck_assert_uint_eq(send_in_sequence(), FRAMES);
-}
-
-TEST(frames_are_batched_during_the_send_delay)
-{
-    connect_peers();
-    struct network *network = transport_network(nodes[0].transport);
-    network->ops->linger(network, nodes[1].id, 4 * EVERY_MS);
-    ck_assert_uint_le(send_in_sequence(), FRAMES / 2);
-    /* An answer takes what waits with it. */
-    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "waits");
-    uint64_t start = clock_monotonic_ms();
-    network->ops->linger(network, nodes[1].id, 60000);
-    send_text(&nodes[0], &nodes[1], LANE_BULK, true, "!answer");
-    WAIT(nodes[1].frames, FRAMES + 2);
-    ck_assert_uint_lt(clock_monotonic_ms() - start, 10000);
 }
 
 TEST(a_high_latency_peer_is_reconnected_after_a_restart)

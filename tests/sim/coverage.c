@@ -162,7 +162,6 @@ const char *const sim_real_counters[] = {
     [REAL_CHANGES_UNDER_WAY] = "changes-under-way",
     [REAL_CHANGES_AT_RISK] = "changes-at-risk",
     [REAL_NOTIFIED_REMOVED] = "nodes-notified-of-removal",
-    [REAL_LINGERS] = "appends-that-linger",
     [REAL_AUTH_RUNS] = "runs-with-roles",
     [REAL_TOKEN_WRITES] = "writes-by-tokens",
     [REAL_FORBIDDEN_WRITES] = "writes-forbidden-when-applied",

@@ -325,7 +325,7 @@ TEST(inconsistent_messages_are_refused)
     bad[5] = sample_msg(RAFT_HEARTBEAT), bad[5].raft.msg.heartbeat.commit_term = 3;
     bad[6] = sample_msg(RAFT_SNAPSHOT); /* of nothing */
     bad[7] = sample_msg(RAFT_SNAPSHOT), bad[7].raft.msg.snapshot.base = 5;
-    bad[8] = sample_msg(RAFT_MARK); /* of nothing */
+    bad[8] = sample_msg(RAFT_MARK);   /* of nothing */
     bad[9] = sample_msg(RAFT_COMMIT); /* of nothing */
     for (int i = 0; i < 10; i++) {
         struct blob *blob = frame_encode(&bad[i]);

@@ -258,12 +258,11 @@ static void put_by_member(FILE *out, const struct node_cluster *cluster, const d
 static void put_member_health(FILE *out, const struct collected *collected)
 {
     const struct node_cluster *cluster = &collected->cluster;
-    double silence[MEMBERS_MAX], acknowledge[MEMBERS_MAX], can_lead[MEMBERS_MAX], lag[MEMBERS_MAX],
-        round_trip[MEMBERS_MAX], ahead[MEMBERS_MAX];
+    double silence[MEMBERS_MAX], can_lead[MEMBERS_MAX], lag[MEMBERS_MAX], round_trip[MEMBERS_MAX],
+        ahead[MEMBERS_MAX];
     for (uint32_t i = 0; i < cluster->n; i++) {
         const struct node_member *member = &cluster->at[i];
         silence[i] = member->silence_ms == UINT64_MAX ? HUGE_VAL : (double)member->silence_ms / 1e3;
-        acknowledge[i] = (double)member->acknowledge_us / 1e6;
         can_lead[i] = member->can_lead;
         lag[i] = member->witness ? 0 : (double)member_lag(collected, member->id);
         round_trip[i] = member->round_trip_us / 1e6;
@@ -271,9 +270,6 @@ static void put_member_health(FILE *out, const struct collected *collected)
     }
     put_by_member(out, cluster, silence, "holdfast_member_silence_seconds",
                   "Time since this node last heard from a member, or +Inf if it never has.");
-    put_by_member(out, cluster, acknowledge, "holdfast_member_acknowledge_seconds",
-                  "Average time that a member takes to confirm that it has stored new writes, "
-                  "measured only on the leader.");
     put_by_member(out, cluster, can_lead, "holdfast_member_can_lead",
                   "Whether a member is the leader or could become the leader now (1) or not (0).");
     put_by_member(out, cluster, lag, "holdfast_member_lag_entries",

@@ -123,7 +123,7 @@ void reports_on_report(struct node *node, raft_id from, const struct frame *fram
     struct blob *roster = roster_for(node, &frame->report);
     if (roster != NULL)
         reply.report_reply.roster = blob_slice(roster);
-    peers_send(node, from, LANE_CONTROL, true, &reply);
+    peers_send(node, from, LANE_CONTROL, &reply);
     blob_unref(roster);
 }
 
@@ -210,7 +210,7 @@ static void send_report(struct node *node, raft_id to, bool measure)
         frame.report.mark = raft_last_position(node->raft);
         frame.report.roster_checksum = roster_checksum(node);
     }
-    peers_send(node, to, LANE_CONTROL, false, &frame);
+    peers_send(node, to, LANE_CONTROL, &frame);
 }
 
 void reports_notify_chosen_leader(struct node *node, raft_id successor)

@@ -182,7 +182,7 @@ static void verify_leaders_digest(struct node *node)
         struct peer *peer = &node->peers[i];
         peer->digest.confirms = peer->id == node->leader;
         if (peer->member && !peer->witness && !peer->digest.confirms)
-            peers_send(node, peer->id, LANE_CONTROL, false, &frame);
+            peers_send(node, peer->id, LANE_CONTROL, &frame);
     }
     count_confirmations(node);
 }
@@ -218,7 +218,7 @@ static void send_request(struct node *node, const struct peer *peer)
     frame.digest.agreed_index = d->agreed.index;
     frame.digest.agreed = d->agreed.digest;
     frame.digest.undecided = d->undecided;
-    peers_send(node, peer->id, LANE_CONTROL, false, &frame);
+    peers_send(node, peer->id, LANE_CONTROL, &frame);
 }
 
 static bool has_sent_digest(const struct peer *peer)
@@ -399,7 +399,7 @@ static void send_reply(struct node *node, raft_id to, uint64_t request, raft_ind
         frame.digest_reply.digest = own;
         remember_digest(node, index, own);
     }
-    peers_send(node, to, LANE_CONTROL, true, &frame);
+    peers_send(node, to, LANE_CONTROL, &frame);
 }
 
 void digest_on_request(struct node *node, raft_id from, const struct frame *frame)

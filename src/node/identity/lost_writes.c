@@ -85,7 +85,7 @@ void receipt_send(struct node *node, const struct raft_msg *reply)
     frame.acknowledged.term = reply->term;
     frame.acknowledged.index = reply->append_reply.match;
     frame.proof = proof(node, reply->term, reply->append_reply.match);
-    peers_send(node, reply->to, LANE_BULK, true, &frame);
+    peers_send(node, reply->to, LANE_BULK, &frame);
 }
 
 /* Returns the highest log index that this node can have acknowledged in `term`, judging by what it
@@ -179,7 +179,7 @@ static void return_receipt(struct node *node, raft_id to, raft_index known_index
     struct frame frame = { .type = FRAME_ACKNOWLEDGED, .proof = peer->receipt.proof };
     frame.acknowledged.term = peer->receipt.term;
     frame.acknowledged.index = peer->receipt.index;
-    peers_send(node, to, LANE_CONTROL, false, &frame);
+    peers_send(node, to, LANE_CONTROL, &frame);
 }
 
 void lost_on_greeting(struct node *node, raft_id from)

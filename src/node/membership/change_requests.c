@@ -290,7 +290,7 @@ static void forward(struct node *node, struct op *op, uint64_t now_ms)
     frame.change.is_unchecked = is_unchecked(op);
     op->change.stage = CHANGE_FORWARDED;
     op->change.forwarded = (struct forwarded){ node->leader, node->term, frame.request };
-    peers_send(node, node->leader, LANE_BULK, false, &frame);
+    peers_send(node, node->leader, LANE_BULK, &frame);
 }
 
 static struct op *forwarded(struct node *node, raft_id to, uint64_t request)

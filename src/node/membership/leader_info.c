@@ -209,7 +209,7 @@ void info_submit(struct node *node, struct op *op)
     op->info.request = ++node->next_request;
     frame.request = op->info.request;
     TAILQ_INSERT_TAIL(&node->infos, op, link);
-    peers_send(node, node->leader, LANE_CONTROL, false, &frame);
+    peers_send(node, node->leader, LANE_CONTROL, &frame);
     node_wake(node);
 }
 
@@ -219,7 +219,7 @@ void info_on_request(struct node *node, raft_id from, const struct frame *frame)
         return;
     struct frame reply = { .type = FRAME_INFO_REPLY, .request = frame->request };
     fill_view(node, &reply.info_reply);
-    peers_send(node, from, LANE_CONTROL, true, &reply);
+    peers_send(node, from, LANE_CONTROL, &reply);
 }
 
 void info_on_reply(struct node *node, raft_id from, const struct frame *frame)

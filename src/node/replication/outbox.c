@@ -12,7 +12,6 @@
 #include <node/identity/lost_writes.h>
 #include <node/log/leader_promise.h>
 #include <node/log/log_writer.h>
-#include <node/replication/follower_pacing.h>
 #include <node/shared/peers.h>
 #include <peer/peer.h>
 #include <wire/frame/frame.h>
@@ -43,11 +42,6 @@ void outbox_start(struct node *node)
     node->outbox = memory_new(sizeof *node->outbox);
 }
 
-static bool is_reply(enum raft_msg_type type)
-{
-    return type == RAFT_VOTE_REPLY || type == RAFT_APPEND_REPLY || type == RAFT_HEARTBEAT_REPLY;
-}
-
 /* ---- sending the entries of an append message */
 
 struct append {
@@ -64,7 +58,7 @@ struct append {
 static void append_flush(struct append *append)
 {
     struct raft_msg *msg = &append->frame.raft.msg;
-    peers_send(append->node, msg->to, LANE_BULK, false, &append->frame);
+    peers_send(append->node, msg->to, LANE_BULK, &append->frame);
     msg->append.prev += msg->append.n;
     msg->append.prev_term = raft_term_at(append->node->raft, msg->append.prev);
     msg->append.n = 0;
@@ -151,10 +145,8 @@ static void send_append(struct node *node, const struct raft_msg *msg)
     }
     if (msg->append.prev + 1 < raft_first_index(node->raft))
         return; /* The entries were compacted while this message waited to be sent. */
-    if (!is_congested(node, msg)) {
+    if (!is_congested(node, msg))
         log_writer_read(node, msg->append.prev + 1, append_add, &append);
-        pacing_sent(node, peer, msg->append.prev + msg->append.n - append.left);
-    }
     /* If the message was truncated, for example because of congestion or a size limit, record the
      * index of the last entry that went out.  core_run passes that index to the Raft core, which
      * sends the remaining entries later. */
@@ -200,9 +192,7 @@ static void send_now(struct node *node, const struct raft_msg *msg)
     }
     struct frame frame = { .type = FRAME_RAFT, .raft.msg = *msg };
     cap_promise(node, &frame.raft.msg);
-    enum lane lane = lane_of(msg->type);
-    bool is_urgent = is_reply(msg->type); /* An urgent frame is never delayed for batching. */
-    peers_send(node, msg->to, lane, is_urgent, &frame);
+    peers_send(node, msg->to, lane_of(msg->type), &frame);
     if (msg->type == RAFT_APPEND_REPLY)
         receipt_send(node, msg);
 }

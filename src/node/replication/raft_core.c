@@ -12,7 +12,6 @@
 #include <node/log/term_history.h>
 #include <node/op.h>
 #include <node/replication/cluster_clock.h>
-#include <node/replication/follower_pacing.h>
 #include <node/replication/lease_clock.h>
 #include <node/replication/outbox.h>
 #include <node/shared/configs.h>
@@ -205,25 +204,18 @@ static struct log_job *prepare_write(struct node *node, const struct source *sou
 
 /* ---- passing one event to the Raft core */
 
-/* Sends the messages in the Raft core's last update: the urgent ones if `urgent` is true, and
- * otherwise the rest.  Urgent messages go to the network at once.  The rest stay queued until the
- * end of the event loop iteration. */
-static void send_messages(struct node *node, bool urgent)
+/* Queues the messages of the Raft core's last update, which leave at the end of the event loop's
+ * iteration.  But if there are new entries among them, all leave at once. */
+static void send_messages(struct node *node)
 {
     const struct raft_update *u = &node->core->update;
-    bool any = false;
+    bool has_entries = false;
     for (uint32_t i = 0; i < u->n_msgs; i++) {
         const struct raft_msg *msg = &u->msgs[i];
-        bool entries = msg->type == RAFT_APPEND && msg->append.n > 0;
-        /* New entries are urgent, unless the leader delays entries for this recipient in order to
-         * send them in batches. */
-        bool is_urgent = entries && pacing_is_immediate(node, msg->to);
-        if (is_urgent != urgent)
-            continue;
-        any = true;
+        has_entries = has_entries || (msg->type == RAFT_APPEND && msg->append.n > 0);
         outbox_send(node, msg);
     }
-    if (urgent && any)
+    if (has_entries)
         node->network->ops->flush(node->network);
 }
 
@@ -315,12 +307,10 @@ enum raft_status core_handle(struct node *node, struct raft_event *event,
     struct log_job *job = prepare_write(node, source != NULL ? source : &nothing);
     /* "The leader can write to its disk in parallel with replicating to the followers" (Raft
      * thesis, 10.2.1).  The followers take longer than the leader, because they need a network trip
-     * as well as a disk write.  So first send the new entries to the followers that are needed for
-     * a majority (`urgent` is true).  Then start the local write, and send all other messages. */
-    send_messages(node, true);
+     * as well as a disk write.  So first send the new entries, and then start the local write. */
+    send_messages(node);
     if (job != NULL)
         log_writer_submit(node, job);
-    send_messages(node, false);
     log_role(node, role, leader);
     if (u->what & RAFT_NEW_MEMBERS)
         configs_log(node);

@@ -114,12 +114,11 @@ bool peers_is_frame_fenced(const struct node *node, const struct frame *frame)
     return node->modes.fenced && frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;
 }
 
-void peers_send(struct node *node, raft_id to, enum lane lane, bool urgent,
-                const struct frame *frame)
+void peers_send(struct node *node, raft_id to, enum lane lane, const struct frame *frame)
 {
     if (peers_is_frame_fenced(node, frame))
         return;
-    node->network->ops->send(node->network, to, lane, urgent, frame_encode(frame));
+    node->network->ops->send(node->network, to, lane, frame_encode(frame));
 }
 
 struct link_status peers_link_status(const struct node *node, raft_id id)
@@ -132,7 +131,7 @@ struct link_status peers_link_status(const struct node *node, raft_id id)
 
 void peers_greet(struct node *node, raft_id to)
 {
-    peers_send(node, to, LANE_CONTROL, false, &(struct frame){ .type = FRAME_INFO, .request = 0 });
+    peers_send(node, to, LANE_CONTROL, &(struct frame){ .type = FRAME_INFO, .request = 0 });
 }
 
 /* Sends the peers an empty message, so that they check this node's identity. */

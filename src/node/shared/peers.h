@@ -80,16 +80,6 @@ struct peer {
     /* No new snapshot is created for the peer before this time (snapshot_send.c). */
     uint64_t next_snapshot_ms;
 
-    /* On the leader, how quickly the peer acknowledges entries (follower_pacing.c). */
-    struct {
-        raft_index timed;  /* The entry whose acknowledgement is being timed, or 0. */
-        uint64_t since_us; /* When the entry `timed` was sent. */
-        uint64_t ack_us;   /* The average time until an acknowledgement, or 0 if unknown. */
-        /* How long the transport may delay entries for the peer, in order to send them in
-         * batches. */
-        uint32_t linger_ms;
-    } pace;
-
     /* The members compare digests of their data (digest_check.c).  These fields hold this peer's
      * answer in the current comparison, and what was done about it. */
     struct {
@@ -193,11 +183,9 @@ void peers_expire(struct node *node, uint64_t now_ms);
 /* Returns true if the frame must not be sent or accepted, because this node is fenced
  * (identity/split.h).  Only status reports then pass. */
 bool peers_is_frame_fenced(const struct node *node, const struct frame *frame);
-/* Encodes the frame, and queues it for the peer `to` on `lane`.  An `urgent` frame is never delayed
- * for batching.  If this node is fenced, most frames are dropped instead
- * (peers_is_frame_fenced). */
-void peers_send(struct node *node, raft_id to, enum lane lane, bool urgent,
-                const struct frame *frame);
+/* Encodes the frame, and queues it for the peer `to` on `lane`.  If this node is fenced, most
+ * frames are dropped instead (peers_is_frame_fenced). */
+void peers_send(struct node *node, raft_id to, enum lane lane, const struct frame *frame);
 /* Returns the state of the connections to and from a peer, or zeros if the peer is unknown. */
 struct link_status peers_link_status(const struct node *node, raft_id id);
 /* Sends an empty message, only to make the peer check this node's identity.  The peer objects if it

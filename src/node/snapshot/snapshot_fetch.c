@@ -239,7 +239,7 @@ static void send_open(struct node *node)
     if (fetch->lacks_space)
         /* A `max_size` of 0 would mean "no limit".  The `| 1` keeps the value from being 0. */
         frame.snapshot_open.max_size = space_last_sample(node)->state.space.snapshot_bytes | 1;
-    peers_send(node, fetch->from, LANE_CONTROL, false, &frame);
+    peers_send(node, fetch->from, LANE_CONTROL, &frame);
 }
 
 static void reopen(struct node *node)
@@ -315,7 +315,7 @@ static void request_chunk(struct node *node, uint64_t offset, uint64_t size)
     frame.snapshot_read.offset = offset;
     frame.snapshot_read.size = (uint32_t)size;
     fetch->asked_ms = node_now(node);
-    peers_send(node, fetch->from, LANE_BULK, true, &frame);
+    peers_send(node, fetch->from, LANE_BULK, &frame);
 }
 
 /* Returns the time at which the chunk in `slot` counts as lost, and is requested again.  On a slow

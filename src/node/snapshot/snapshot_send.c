@@ -179,7 +179,7 @@ static void reply_retry_later(struct node *node, raft_id to, uint64_t request, u
 {
     struct frame frame = { .type = FRAME_SNAPSHOT_OPEN_REPLY, .request = request };
     frame.snapshot_open_reply.wait_ms = wait_ms;
-    peers_send(node, to, LANE_CONTROL, true, &frame);
+    peers_send(node, to, LANE_CONTROL, &frame);
 }
 
 static void reply_opened(struct node *node, const struct receiver *receiver)
@@ -193,7 +193,7 @@ static void reply_opened(struct node *node, const struct receiver *receiver)
     frame.snapshot_open_reply.terms = slice_text(terms);
     if (snapshot->configuration != NULL)
         frame.snapshot_open_reply.configuration = blob_slice(snapshot->configuration);
-    peers_send(node, receiver->follower, LANE_CONTROL, true, &frame);
+    peers_send(node, receiver->follower, LANE_CONTROL, &frame);
     log_info("sending a snapshot", "to=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64,
              receiver->follower, snapshot->info.index, snapshot->info.size);
 }
@@ -202,7 +202,7 @@ static void reply_gone(struct node *node, raft_id to, uint64_t request, uint64_t
 {
     struct frame frame = { .type = FRAME_SNAPSHOT_CHUNK, .request = request };
     frame.snapshot_chunk.file = file;
-    peers_send(node, to, LANE_BULK, false, &frame);
+    peers_send(node, to, LANE_BULK, &frame);
 }
 
 /* ---- finding the slot of a follower or a backup */
@@ -697,7 +697,7 @@ static void send_chunk(struct node *node, struct receiver *receiver, uint64_t re
     frame.snapshot_chunk.offset = job->offset;
     frame.snapshot_chunk.total = info->size;
     frame.snapshot_chunk.bytes = blob_slice(job->bytes);
-    peers_send(node, receiver->follower, LANE_BULK, false, &frame);
+    peers_send(node, receiver->follower, LANE_BULK, &frame);
     receiver->read += job->size;
     receiver->furthest_offset = max_u64(receiver->furthest_offset, job->offset + job->size);
     node->stats.snapshot_chunks_out++;

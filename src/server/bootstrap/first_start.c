@@ -63,7 +63,6 @@ static void format_member_list(struct node_config *config)
 
 void server_live_settings(const struct options *options, struct node_config *config)
 {
-    config->linger_ms = (uint32_t)options->linger_ms;
     config->degraded_after_ms = (uint32_t)options->degraded_after_ms;
     config->remove_dead_after_ms = options->remove_dead_after_ms;
     config->min_voters = (uint32_t)options->min_voters;

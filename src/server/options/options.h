@@ -112,7 +112,6 @@ struct options {
     uint64_t heartbeat_ms;
     uint64_t leader_priority;
     uint64_t batch_entries;
-    uint64_t linger_ms;
     uint64_t flush_ms, scrub_ms;
     /* The limits on the size and the age of the past revisions that are kept.  An age of 0 means no
      * limit. */

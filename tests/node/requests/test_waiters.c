@@ -210,13 +210,16 @@ LOOP_TEST(the_nodes_take_turns, 0, 3)
     enum { JOBS = 60, WAITERS = NODES * JOBS };
     static struct request waiters[WAITERS];
     uint32_t n_nodes = _i == 1 ? NODES - 1 : NODES;
-    start_with((struct cluster_options){ .seed = 23, .linger_ms = _i == 2 ? 40 : 0 });
+    start(23);
     for (uint32_t i = 0; i < n_nodes * JOBS; i++)
         submit(&waiters[i], (follower + i / JOBS) % NODES, BATCH(POP), LONG_MS);
     cluster_run(cluster, 2000);
     raft_index first = log_index();
-    for (uint32_t job = 0; job < JOBS; job++)
+    for (uint32_t job = 0; job < JOBS; job++) {
+        if (_i == 2)
+            cluster_pause(cluster, (follower + 1) % NODES, 40);
         write_and_settle(BATCH(APPEND));
+    }
     ck_assert_uint_eq(count_done(waiters, n_nodes * JOBS), JOBS);
     for (uint32_t i = 0; i < n_nodes; i++)
         ck_assert_uint_ge(count_done(&waiters[i * JOBS], JOBS), JOBS / n_nodes - 2);

@@ -47,8 +47,6 @@ struct real_packet {
 struct real_outgoing { /* frames of one turn to one peer on one lane */
     struct blob *frames[REAL_FRAMES_MAX];
     uint32_t n;
-    uint32_t linger_ms; /* as the node requested */
-    uint64_t until_us;  /* what is queued waits for more; 0: it does not */
 };
 
 struct real_node {
@@ -110,7 +108,7 @@ struct real_options {
     uint32_t weight[16]; /* of each fault */
     uint32_t mix[12];    /* of each operation */
     uint32_t safety_ms;
-    uint32_t election_min_ms, election_max_ms, heartbeat_ms, batch_entries, linger_ms, flush_ms;
+    uint32_t election_min_ms, election_max_ms, heartbeat_ms, batch_entries, flush_ms;
     uint32_t write_buffer_bytes, degraded_after_ms;
     uint32_t state_page_bytes; /* 0: the default */
     uint64_t log_keep, snapshot_rate;
@@ -211,7 +209,6 @@ enum real_counter {
     REAL_CHANGES_UNDER_WAY,
     REAL_CHANGES_AT_RISK,
     REAL_NOTIFIED_REMOVED,
-    REAL_LINGERS,
     REAL_AUTH_RUNS,
     REAL_TOKEN_WRITES,
     REAL_FORBIDDEN_WRITES,
@@ -389,7 +386,6 @@ enum real_event {
     REAL_RESTART,
     REAL_RESUME,
     REAL_GIVE_UP,
-    REAL_LINGERED,
     REAL_AUTH,
     REAL_LEASE,
     REAL_WATCH,

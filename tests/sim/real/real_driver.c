@@ -327,7 +327,6 @@ static struct node_config config_of(struct real_world *w, uint32_t i)
                                   .election_max_ms = times * o->election_max_ms,
                                   .heartbeat_ms = o->heartbeat_ms,
                                   .batch_entries = o->batch_entries,
-                                  .linger_ms = o->linger_ms,
                                   .flush_ms = o->flush_ms,
                                   .degraded_after_ms = o->degraded_after_ms,
                                   .log_keep = o->log_keep,

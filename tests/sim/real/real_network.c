@@ -4,8 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-static void net_send(struct network *network, raft_id to, enum lane lane, bool answer,
-                     struct blob *frame)
+static void net_send(struct network *network, raft_id to, enum lane lane, struct blob *frame)
 {
     struct real_node *m = (struct real_node *)network;
     struct real_world *w = real_world();
@@ -14,7 +13,6 @@ static void net_send(struct network *network, raft_id to, enum lane lane, bool a
         return;
     }
     struct real_outgoing *out = &m->out[real_slot(w, to)][lane];
-    (void)answer;
     if (w->now_us >= m->flood_us + 100000) {
         m->flood_us = w->now_us;
         m->flood_frames = 0;
@@ -46,19 +44,6 @@ static void net_flush(struct network *network)
     (void)network;
 }
 
-static void net_linger(struct network *network, raft_id to, uint32_t ms)
-{
-    struct real_node *m = (struct real_node *)network;
-    if (!real_exists(real_world(), to))
-        return;
-    struct real_outgoing *out = &m->out[real_slot(real_world(), to)][LANE_BULK];
-    out->linger_ms = ms;
-    if (ms == 0 && out->until_us != 0) {
-        out->until_us = real_world()->now_us; /* leaves with this turn */
-        m->woken = true;
-    }
-}
-
 /* As in src/peer, a node learns of a size limit only from a stall.  Smaller segments do not help
  * here. */
 static void net_status(struct network *network, raft_id to, struct link_status *out)
@@ -71,8 +56,8 @@ static void net_status(struct network *network, raft_id to, struct link_status *
         out->blocked_ms = (w->now_us - path->blocked_since_us) / 1000;
 }
 
-static const struct network_ops net_ops = { net_send,     net_flush,       net_linger,
-                                            net_set_peer, net_forget_peer, net_status };
+static const struct network_ops net_ops = { net_send, net_flush, net_set_peer, net_forget_peer,
+                                            net_status };
 
 void real_net_init(struct real_node *m)
 {
@@ -82,11 +67,9 @@ void real_net_init(struct real_node *m)
 void real_forget_outgoing(struct real_node *m)
 {
     for (uint32_t to = 0; to < SIM_NODES_MAX; to++)
-        for (int lane = 0; lane < LANES; lane++) {
+        for (int lane = 0; lane < LANES; lane++)
             while (m->out[to][lane].n > 0)
                 blob_unref(m->out[to][lane].frames[--m->out[to][lane].n]);
-            m->out[to][lane].until_us = m->out[to][lane].linger_ms = 0;
-        }
 }
 
 /* ---- packets */
@@ -185,19 +168,6 @@ static void post(struct real_world *w, uint32_t from, uint32_t to, enum lane lan
     blob_unref(body);
 }
 
-/* True: it waits for more, or begins to. */
-static bool lingers(struct real_world *w, uint32_t i, struct real_outgoing *out)
-{
-    if (out->linger_ms == 0 || w->now_us == out->until_us)
-        return false;
-    if (out->until_us <= w->now_us) {
-        out->until_us = w->now_us + 1000 * out->linger_ms;
-        sim_heap_add(&w->heap, out->until_us, REAL_LINGERED, i, w->node[i].boot_id, 0);
-        w->coverage[REAL_LINGERS]++;
-    }
-    return true;
-}
-
 /* A node leads again after a restart, and gets a copy of a write that was forwarded before.  Random
  * delays are hardly ever long enough for this. */
 static void repeat_old_forward(struct real_world *w, struct real_node *m)
@@ -218,15 +188,10 @@ void real_post_all(struct real_world *w, uint32_t i)
 {
     if (!w->healed)
         repeat_old_forward(w, &w->node[i]);
-    for (uint32_t to = 0; to < w->options.n; to++) {
-        for (int lane = 0; lane < LANES; lane++) {
-            struct real_outgoing *out = &w->node[i].out[to][lane];
-            if (out->n == 0 || (lane == LANE_BULK && lingers(w, i, out)))
-                continue;
-            out->until_us = 0;
-            post(w, i, to, (enum lane)lane);
-        }
-    }
+    for (uint32_t to = 0; to < w->options.n; to++)
+        for (int lane = 0; lane < LANES; lane++)
+            if (w->node[i].out[to][lane].n > 0)
+                post(w, i, to, (enum lane)lane);
 }
 
 /* ---- arriving */

@@ -138,7 +138,6 @@ static void draw_options(struct real_world *w)
     o->watches = w->seed % 5 == 3; /* the same */
     /* Random programs would delete the keys for which these clients wait. */
     o->waiters = w->seed % 7 == 2 && !o->programs && !o->lease_stress;
-    o->linger_ms = w->seed % 3 == 0 ? 0 : 1 + (uint32_t)(w->seed / 3 % 20);
     if (o->churn > 0) /* a member that is lost for good would have to be removed for good */
         o->weight[FAULT_CORRUPT_LOG] = 0;
     if (is_founded_alone(o))
@@ -435,12 +434,6 @@ static void on_node_event(struct real_world *w, const struct sim_event *event)
         if (real_is_up(w, event->a))
             disk_done(w, event->a, event->c);
         break;
-    case REAL_LINGERED:
-        if (m->paused)
-            sim_heap_add(&w->heap, w->now_us + 5000, REAL_LINGERED, event->a, event->b, 0);
-        else if (real_is_up(w, event->a))
-            real_post_all(w, event->a);
-        break;
     default:
         on_timer(w, event);
     }
@@ -516,7 +509,6 @@ void real_run_event(struct real_world *w)
     case REAL_DISK:
     case REAL_RESTART:
     case REAL_RESUME:
-    case REAL_LINGERED:
         on_node_event(w, &event);
         break;
     }

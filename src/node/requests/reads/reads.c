@@ -455,7 +455,7 @@ void reads_run(struct node *node)
     node->stats.read_rounds++;
     if (!leader) {
         struct frame frame = { .type = FRAME_READ_INDEX, .request = round->tag };
-        peers_send(node, round->asked, LANE_CONTROL, false, &frame);
+        peers_send(node, round->asked, LANE_CONTROL, &frame);
         return;
     }
     struct raft_event event = { .type = RAFT_READ, .read.tag = round->tag };

@@ -18,7 +18,6 @@
 #include <base/os/memory_limit.h>
 #include <base/rb_tree.h>
 #include <base/slice.h>
-#include <node/replication/follower_pacing.h>
 #include <node/requests/access.h>
 #include <node/requests/reads/reads.h>
 #include <node/requests/waiting/turns.h>
@@ -26,6 +25,7 @@
 #include <node/requests/waiting/wait_monitor.h>
 #include <node/requests/watches/watches.h>
 #include <node/requests/writes/writes.h>
+#include <node/shared/peers.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_auth.h>
@@ -448,8 +448,8 @@ static struct waiter *first_from(struct wait_queue *queue, raft_id id)
     return first;
 }
 
-/* Returns how long the follower `id` may need to learn of a commit and to forward a write: two round
- * trips, and a heartbeat interval for a busy event loop.  Returns 0 if it is unreachable. */
+/* Returns how long the follower `id` may need to learn of a commit and to forward a write: two
+ * round trips, and a heartbeat interval for a busy event loop.  Returns 0 if it is unreachable. */
 static uint64_t turn_ms(const struct node *node, raft_id id)
 {
     const struct peer *peer = peers_find(node, id);

@@ -432,7 +432,7 @@ static void send_forwarded(struct node *node, struct op *op)
     frame.forward.term = forwarded->term;
     frame.forward.trace = op->write.trace;
     frame.forward.command = blob_slice(op->write.command);
-    peers_send(node, forwarded->leader, LANE_BULK, false, &frame);
+    peers_send(node, forwarded->leader, LANE_BULK, &frame);
 }
 
 static void forward(struct node *node, struct op *op)
