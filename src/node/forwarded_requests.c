@@ -130,6 +130,8 @@ void forwarded_on_write(struct node *node, raft_id from, const struct frame *fra
         return;
     struct remote *remote = remote_new(node, from, frame->request, OP_WRITE, on_write_done);
     remote->op.deadline_ms = node_now(node) + frame->forward.timeout_ms;
+    remote->op.read.question =
+        (struct raft_question){ from, frame->incarnation, frame->forward.term };
     remote->op.write.only_term = frame->forward.term;
     remote->op.write.origin = (struct origin){ from, frame->request };
     remote->op.write.command = blob_copy(frame->forward.command);
@@ -202,9 +204,10 @@ void forwarded_on_read_index(struct node *node, raft_id from, const struct frame
 {
     struct remote *remote = remote_new(node, from, frame->request, OP_BARRIER, on_read_index_done);
     remote->op.deadline_ms = node_now(node) + raft_network_timeout(node->raft);
-    if (node->role != RAFT_LEADER) {
+    remote->op.read.question =
+        (struct raft_question){ from, frame->incarnation, frame->read_index.term };
+    if (node->role == RAFT_LEADER)
+        reads_submit_index_only(node, &remote->op);
+    else
         refuse(node, &remote->op);
-        return;
-    }
-    reads_submit_index_only(node, &remote->op);
 }

@@ -156,12 +156,10 @@ static bool commit_index_of(const struct raft_msg *msg, raft_index *commit)
     return true;
 }
 
-static void on_raft(struct node *node, const struct envelope *envelope, const struct frame *frame,
-                    struct blob *body)
+static void on_raft(struct node *node, raft_id from, const struct frame *frame, struct blob *body)
 {
     struct raft_msg message = frame->raft.msg;
     const struct raft_msg *msg = &message;
-    raft_id from = envelope->from;
     bool is_misaddressed = msg->from != from || msg->to != node->config.identity.id;
     bool is_from_ignored_leader = from == node->unknown.leader && msg->term == node->unknown.term;
     if (is_misaddressed || is_from_ignored_leader)
@@ -169,7 +167,7 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     static struct raft_entry entries[RAFT_BATCH_MAX];
     struct raft_event event = { .type = RAFT_RECV, .recv.msg = msg };
     struct source source = { 0 };
-    message.incarnation = raft_incarnation_of(envelope->incarnation);
+    message.incarnation = frame->incarnation;
     bool replicates = msg->type == RAFT_APPEND || msg->type == RAFT_MARK;
     uint32_t reserved = replicates ? DROP_APPENDS_AT_FREE_SLOTS : DROP_ALL_AT_FREE_SLOTS;
     if (node->n_log_writes + reserved >= LOG_WRITES_MAX)
@@ -273,8 +271,9 @@ static bool dispatch_frames(struct node *node, const struct envelope *envelope, 
             return err == ERR_NOT_FOUND; /* ERR_NOT_FOUND means that no frame is left. */
         if (is_ignored(node, &frame, is_from_witness))
             continue;
+        frame.incarnation = raft_incarnation_of(envelope->incarnation);
         if (frame.type == FRAME_RAFT)
-            on_raft(node, envelope, &frame, body);
+            on_raft(node, envelope->from, &frame, body);
         else
             handlers[frame.type](node, envelope->from, &frame);
     }

@@ -300,6 +300,8 @@ struct read_point {
 
     /* The remaining fields are private to the node. */
     enum read_stage stage;
+    /* On the leader, the question with which a follower has passed the request on, or zeros. */
+    struct raft_question question;
     raft_index index; /* The read index: the read waits until this log entry is applied. */
     /* OP_GET and OP_LIST read the state as it was at this position in the history.  The position is
      * chosen when the read begins.  Until then, `view.revision` is 0. */

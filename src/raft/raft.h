@@ -706,6 +706,19 @@ uint32_t raft_progress(const struct raft *r, struct raft_progress *out);
  * answered yet. */
 raft_msec raft_quorum_contact(const struct raft *r, raft_msec now);
 
+/* A follower's request that needs a read index, such as a lease keepalive.  The follower sends it
+ * after its client's request has arrived. */
+struct raft_question {
+    raft_id from;
+    raft_incarnation incarnation;
+    raft_term term; /* The follower's term when it asked.  0 means that there is no question. */
+};
+
+/* Returns the read index for the requests behind `question`, if the question itself confirms that
+ * this server leads.  Otherwise returns 0, and the caller must use RAFT_READ.  The index is valid
+ * for no other request. */
+raft_index raft_read_index_for(const struct raft *r, struct raft_question question);
+
 /* Returns the time at which the leader's lease ends, or 0 if this server has no lease.  Until that
  * time no other leader can be elected, so reads need no round of heartbeats (thesis 6.4.1).  The
  * result is valid until the next raft_handle. */

@@ -3,7 +3,8 @@
  * When a read arrives, the leader notes its commit index, and sends a round of heartbeats with a
  * new round number.  Once a majority has echoed that number or a higher one, the leader knows that
  * it was still the leader after the read arrived.  So the noted index covers every write that was
- * committed before the read arrived.
+ * committed before the read arrived.  A read at a follower often needs no round
+ * (raft_read_index_for).
  *
  * The configuration may change during a read.  The majority is then counted again, in the new
  * configuration.  docs/internals/RAFT.md, "Reads", proves that this is safe. */
@@ -91,6 +92,24 @@ void read_on_commit(struct raft *r)
         read->round = r->round;
     }
     read_release(r);
+}
+
+/* A question in this leader's term shows what the echo of a heartbeat shows: its sender had voted
+ * in no later term when the read began.  Neither has this server.  If the two are a majority, no
+ * round is needed.
+ *
+ * The question may have been delayed for any time.  So it says nothing about reads that began
+ * later, nor about the lease or the contact with a majority, and it changes no state. */
+raft_index raft_read_index_for(const struct raft *r, struct raft_question question)
+{
+    if (r->role != RAFT_LEADER || question.term != r->term || !has_committed_in_term(r))
+        return 0;
+    if (members_have_other_incarnation(&r->members, question.from, question.incarnation))
+        return 0;
+    uint64_t confirms[RAFT_MEMBERS_MAX];
+    for (uint32_t i = 0; i < r->members.n; i++)
+        confirms[i] = i == r->self || r->members.at[i].id == question.from;
+    return members_quorum_value(r, confirms) > 0 ? r->commit : 0;
 }
 
 void read_fail_all(struct raft *r)

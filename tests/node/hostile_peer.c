@@ -490,7 +490,7 @@ static struct blob *a_report_reply(struct hostile *h, struct frame *frame)
 static void fill_small(struct hostile *h, struct frame *frame)
 {
     if (frame->type == FRAME_READ_INDEX) {
-        frame->read_index.lease = one_in(h, 2);
+        frame->read_index.term = a_term(h);
     } else if (frame->type == FRAME_READ_INDEX_REPLY) {
         frame->read_index_reply.ok = one_in(h, 2);
         frame->read_index_reply.index = frame->read_index_reply.ok ? about(h, h->commit) : 0;

@@ -128,7 +128,7 @@ TEST(non_raft_frames_keep_their_fields)
     expect_slice(back[9].forward_reply.result, blob_slice(samples.result));
     ck_assert_int_eq(back[10].forward_reply.err, ERR_OVERLOADED);
     ck_assert_int_eq(back[10].forward_reply.outcome, OUTCOME_NOT_APPLIED);
-    ck_assert(back[11].read_index.lease);
+    ck_assert_uint_eq(back[11].read_index.term, 12);
     ck_assert(back[12].read_index_reply.ok);
     ck_assert_uint_eq(back[12].read_index_reply.index, 99);
     ck_assert_uint_eq(back[13].request, UINT64_MAX);
@@ -403,7 +403,7 @@ static const char *const GOLDEN[SAMPLE_FRAMES] = {
     "09000000000000000100010001000000613104000000000004083f00000000000000010000000300"
     "40420f000000000005010600",
     "93fd4f36ad765a9e200000000300000002000000000000000a02000000000000",
-    "dcb795cf33709825200000000400000003000000000000000100000000000000",
+    "d9a4cff43e6dba2d200000000400000003000000000000000c00000000000000",
     "1c84d046ed38a7362800000005000000030000000000000001000000000000006300000000000000",
     "d575f6b0762521961800000006000000ffffffffffffffff",
     "a1508bffc627a8e87800000007000000ffffffffffffffff09000000000000006300000000000000"

@@ -274,7 +274,7 @@ static inline void samples_init(struct samples *samples)
     frames[10].forward_reply.err = ERR_OVERLOADED;
     frames[10].forward_reply.outcome = OUTCOME_NOT_APPLIED;
     frames[11] = (struct frame){ .type = FRAME_READ_INDEX, .request = 3 };
-    frames[11].read_index.lease = true;
+    frames[11].read_index.term = 12;
     frames[12] = (struct frame){ .type = FRAME_READ_INDEX_REPLY, .request = 3 };
     frames[12].read_index_reply.ok = true;
     frames[12].read_index_reply.index = 99;

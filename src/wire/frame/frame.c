@@ -432,8 +432,7 @@ static void write_body(struct writer *writer, const struct frame *frame)
         write_forward_reply(writer, frame);
         return;
     case FRAME_READ_INDEX:
-        write_u8(writer, frame->read_index.lease);
-        write_zeros(writer, 7);
+        write_u64(writer, frame->read_index.term);
         return;
     case FRAME_READ_INDEX_REPLY:
         write_u8(writer, frame->read_index_reply.ok);
@@ -600,8 +599,7 @@ static bool read_body(struct reader *reader, struct frame_scratch *scratch, stru
     case FRAME_FORWARD_REPLY:
         return read_forward_reply(reader, out);
     case FRAME_READ_INDEX:
-        out->read_index.lease = read_bool(reader);
-        read_zeros(reader, 7);
+        out->read_index.term = read_u64(reader);
         return true;
     case FRAME_READ_INDEX_REPLY:
         return read_read_index_reply(reader, out);

@@ -72,6 +72,8 @@ struct clock_reading {
  * valid. */
 struct frame {
     enum frame_type type;
+    /* The sender's incarnation.  It is not encoded: the receiver copies it from the envelope. */
+    raft_incarnation incarnation;
     union {
         /* A number that the sender chooses and the reply repeats.  FRAME_RAFT does not use it. */
         uint64_t request;
@@ -92,7 +94,7 @@ struct frame {
         } raft;
         struct {
             uint32_t timeout_ms;
-            /* The term in which, as far as the sender knows, the receiver is the leader. */
+            /* The sender's term, in which the receiver leads as far as the sender knows. */
             raft_term term;
             /* The encoded command, of 1 to COMMAND_SIZE_MAX bytes.  frame_decode checks only this
              * size, so the bytes need not be a valid command. */
@@ -129,8 +131,7 @@ struct frame {
             struct slice configuration;
         } change_reply;
         struct {
-            /* True if the leader may answer from its read lease, without a round of heartbeats. */
-            bool lease;
+            raft_term term; /* The sender's term. */
         } read_index;
         struct {
             bool ok;

@@ -4,7 +4,8 @@
  * A linearizable read needs a read index, which covers everything committed before the read arrived
  * (ReadIndex, thesis 6.4).  The leader gets the index from its Raft core, and a follower gets it
  * from the leader.  All reads of one iteration of the event loop share one request for a read
- * index, called a *round*.
+ * index, called a *round*.  A follower's request needs no round at the leader if the request itself
+ * confirms the leadership.
  *
  * A read passes through these lists of `struct reads` in order, and skips those that it does not
  * need:
@@ -328,10 +329,24 @@ void reads_run_large(struct node *node)
     }
 }
 
-static void queue_for_read_index(struct node *node, struct op *op)
+static void set_read_index(struct node *node, struct op *op, raft_index index)
 {
-    TAILQ_INSERT_TAIL(&node->reads->asking, op, link);
-    node_wake(node);
+    op->read.index = index;
+    if (op->read.stage == READ_INDEX_ONLY || index <= visible_index(node, op))
+        serve(node, op);
+    else
+        TAILQ_INSERT_TAIL(&node->reads->applying, op, link);
+}
+
+static void get_read_index(struct node *node, struct op *op)
+{
+    raft_index index = raft_read_index_for(node->raft, op->read.question);
+    if (index != 0) {
+        set_read_index(node, op, index);
+    } else {
+        TAILQ_INSERT_TAIL(&node->reads->asking, op, link);
+        node_wake(node);
+    }
 }
 
 void reads_submit(struct node *node, struct op *op)
@@ -359,7 +374,7 @@ void reads_submit(struct node *node, struct op *op)
              statemachine_applied(node->sm) >= node->commit)
         serve(node, op);
     else
-        queue_for_read_index(node, op);
+        get_read_index(node, op);
 }
 
 static void submit_for_admission(struct node *node, struct op *op, bool is_over_limit)
@@ -371,7 +386,7 @@ static void submit_for_admission(struct node *node, struct op *op, bool is_over_
     else if (is_over_limit || node->n_reads > READS_MAX)
         done(node, op, ERR_OVERLOADED, 0);
     else
-        queue_for_read_index(node, op);
+        get_read_index(node, op);
 }
 
 void reads_submit_barrier(struct node *node, struct op *op)
@@ -397,7 +412,7 @@ void reads_submit_index_only(struct node *node, struct op *op)
     if (node->n_reads > READS_MAX || serving_refusal(node, GATE_DATA) != OK)
         done(node, op, ERR_OVERLOADED, 0);
     else
-        queue_for_read_index(node, op);
+        get_read_index(node, op);
 }
 
 /* ---- rounds */
@@ -455,21 +470,13 @@ void reads_run(struct node *node)
     node->stats.read_rounds++;
     if (!leader) {
         struct frame frame = { .type = FRAME_READ_INDEX, .request = round->tag };
+        frame.read_index.term = node->term;
         peers_send(node, round->asked, LANE_CONTROL, &frame);
         return;
     }
     struct raft_event event = { .type = RAFT_READ, .read.tag = round->tag };
     if (core_handle(node, &event, NULL) != RAFT_OK)
         requeue_round(node, round); /* The next event loop iteration retries the reads. */
-}
-
-static void set_read_index(struct node *node, struct op *op, raft_index index)
-{
-    op->read.index = index;
-    if (op->read.stage == READ_INDEX_ONLY || index <= visible_index(node, op))
-        serve(node, op);
-    else
-        TAILQ_INSERT_TAIL(&node->reads->applying, op, link);
 }
 
 void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index)
