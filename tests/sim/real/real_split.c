@@ -67,10 +67,9 @@ static void wake(void *arg)
     (void)arg;
 }
 
-static void drop(struct network *network, raft_id to, enum lane lane, bool answer,
-                 struct blob *frame)
+static void drop(struct network *network, raft_id to, enum lane lane, struct blob *frame)
 {
-    (void)network, (void)to, (void)lane, (void)answer;
+    (void)network, (void)to, (void)lane;
     blob_unref(frame);
 }
 
