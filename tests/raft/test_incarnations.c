@@ -130,6 +130,17 @@ TEST(a_heartbeat_reply_from_another_data_directory_confirms_no_read)
     fixture_fini(&f);
 }
 
+TEST(a_question_from_another_data_directory_confirms_nothing)
+{
+    lead();
+    accept(2, INCARNATION + 2, 1);
+    struct raft_question question = { 3, OTHER + 3, f.u.term };
+    ck_assert_uint_eq(raft_read_index_for(f.raft, question), 0);
+    question.incarnation = INCARNATION + 3;
+    ck_assert_uint_eq(raft_read_index_for(f.raft, question), 1);
+    fixture_fini(&f);
+}
+
 TEST(a_heartbeat_reply_from_another_data_directory_gives_no_lease_and_is_no_contact)
 {
     lead();

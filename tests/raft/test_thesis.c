@@ -517,6 +517,53 @@ TEST(a_read_waits_for_a_commit_in_the_current_term)
     fixture_fini(&f);
 }
 
+static raft_index ask(raft_id from, raft_term term)
+{
+    return raft_read_index_for(f.raft, (struct raft_question){ .from = from, .term = term });
+}
+
+TEST(a_question_confirms_the_leader_if_the_two_are_a_majority)
+{
+    static const struct {
+        const char *members;
+        raft_id from;
+        bool confirms;
+    } cases[] = {
+        { "1v 2v", 2, true },     { "1v 2v 3v", 3, true },     { "1v 2v 3vw", 2, true },
+        { "1v 2", 2, true },      { "1v 2v 3v 4", 4, false },  { "1v 2v 3v", 9, false },
+        { "1v 2v 3v", 1, false }, { "1v 2v 3v 4v", 2, false }, { "1v 2v 3v 4v 5v", 2, false },
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        fixture_lead(&f, cases[i].members);
+        ck_assert_msg(ask(cases[i].from, 2) == (cases[i].confirms ? 2 : 0), "case %zu", i);
+        fixture_fini(&f);
+    }
+}
+
+TEST(a_question_needs_both_majorities_of_a_joint_configuration)
+{
+    fixture_lead(&f, "1v 2v 3v 4");
+    ck_assert_int_eq(fixture_change(&f, "1v 2v 4v"), RAFT_OK);
+    ck_assert_uint_eq(ask(2, 2), 2);
+    ck_assert_uint_eq(ask(3, 2), 0);
+    ck_assert_uint_eq(ask(4, 2), 0);
+    fixture_fini(&f);
+}
+
+TEST(a_question_counts_only_in_the_leaders_term_and_after_its_first_commit)
+{
+    setup(3, 1, 1, TERMS(1, 1));
+    ck_assert_uint_eq(ask(2, 1), 0);
+    fixture_become_leader(&f);
+    fixture_persist(&f);
+    ck_assert_uint_eq(ask(2, 2), 0);
+    fixture_accept(&f, 2, 3);
+    ck_assert_uint_eq(ask(2, 2), 3);
+    ck_assert_uint_eq(ask(2, 1), 0);
+    ck_assert_uint_eq(ask(2, 3), 0);
+    fixture_fini(&f);
+}
+
 TEST(reads_fail_when_leadership_is_lost)
 {
     lead_and_commit(3);

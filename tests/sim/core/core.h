@@ -142,6 +142,8 @@ enum core_counter {
     CORE_READS_OK,
     CORE_READS_FAILED,
     CORE_READS_EARLY,
+    CORE_QUESTIONS,
+    CORE_QUESTIONS_LATE,
     CORE_CRASHES,
     CORE_CRASHES_WITH_LOSS,
     CORE_CRASHES_KEPT,
@@ -245,6 +247,10 @@ struct core_world {
         raft_index floor; /* committed when it was asked */
     } read[CORE_READS_MAX];
     uint32_t n_reads;
+    struct core_question {
+        struct raft_question question;
+        raft_index floor;                              /* committed when it was asked */
+    } question_of[CORE_TERMS_MAX][CORE_NODES_MAX + 1]; /* the latest, indexed like `vote_of` */
     struct {
         uint64_t run; /* of this seed */
         raft_index index;
@@ -345,6 +351,9 @@ void core_check_witnesses(struct core_world *w, struct core_node *n,
 void core_check_old_copy(const struct core_world *w, const struct core_node *witness);
 /* A witness's mark is ahead of all voters that are up. */
 bool core_waits_for_marked_entry(const struct core_world *w);
+
+/* ---- core_questions.c */
+void core_check_questions(struct core_world *w);
 
 /* ---- core_invariants.c */
 uint64_t core_chain(uint64_t before, const struct core_entry *entry);

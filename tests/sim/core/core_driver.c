@@ -280,10 +280,10 @@ void core_deliver(struct core_world *w, uint32_t number)
 
 static const char *event_name(const struct raft_event *event)
 {
-    static const char *const names[RAFT_EVENT_TYPES] = {
-        "tick", "recv",   "propose",   "read",      "transfer", "unreachable", "sent",
-        "disk", "change", "compacted", "installed", "latency",  "commit"
-    };
+    static const char *const names[RAFT_EVENT_TYPES] = { "tick",      "recv",      "propose",
+                                                         "read",      "transfer",  "unreachable",
+                                                         "sent",      "disk",      "change",
+                                                         "compacted", "installed", "latency" };
     return event->type == RAFT_RECV ? raft_msg_type_name(event->recv.msg->type)
                                     : names[event->type];
 }
@@ -349,6 +349,7 @@ enum raft_status core_world_handle(struct core_world *w, uint32_t node,
     save(w, n, entries);
     core_check_event(w, n, term, vote, commit);
     core_check_witnesses(w, n, event);
+    core_check_questions(w);
     if (n->update.what & RAFT_CONTRADICTED)
         MUST(false,
              "I4: the log of %" PRIu64 " contradicts %" PRIu64 " at the committed entry %" PRIu64,
@@ -564,6 +565,7 @@ void core_world_begin(struct core_world *w, uint64_t seed, uint64_t *coverage)
     memset(w->transfers, 0, sizeof w->transfers);
     memset(w->leader_of, 0, (w->highest_term + 2) * sizeof w->leader_of[0]);
     memset(w->vote_of, 0, (w->highest_term + 2) * sizeof w->vote_of[0]);
+    memset(w->question_of, 0, (w->highest_term + 2) * sizeof w->question_of[0]);
     memset(w->candidates_of, 0, (w->highest_term + 2) * sizeof w->candidates_of[0]);
     w->highest_term = 0;
     w->committed = 0;

@@ -304,6 +304,25 @@ static void depose_leaving_leader(struct core_world *w)
     core_world_handle(w, i, &(struct raft_event){ .type = RAFT_DISK }, NULL);
 }
 
+/* A node loses its disk while a deposed leader still believes that it leads, and then hears only
+ * from that leader.  So it has forgotten its vote, and returns to the old term (B37). */
+static void wipe_behind_deposed_leader(struct core_world *w)
+{
+    if (w->options.weight[FAULT_WIPE] < 50 || w->committed == 0)
+        return;
+    uint32_t deposed = 0;
+    while (deposed < w->n &&
+           !(w->node[deposed]->up && w->node[deposed]->update.role == RAFT_LEADER &&
+             w->node[deposed]->update.term < w->committed_in[w->committed]))
+        deposed++;
+    uint32_t i = deposed < w->n ? sim_below(&w->random, w->n) : deposed;
+    if (i == deposed || !core_may_wipe(w, i))
+        return;
+    core_wipe(w, i);
+    for (uint32_t k = 0; k < w->n; k++)
+        w->cut[k][i] = k != deposed;
+}
+
 static enum fault pick_fault(struct core_world *w)
 {
     uint32_t sum = 0;
@@ -806,6 +825,7 @@ void core_run_seed(uint64_t seed, uint64_t *coverage)
     for (uint32_t i = 0; i < w->options.events && w->highest_term + 64 < CORE_TERMS_MAX; i++) {
         run_next_event(w);
         depose_leaving_leader(w);
+        wipe_behind_deposed_leader(w);
     }
     if (!core_do_without_wiped(w))
         return; /* too many configurations need it: its data is safe, but there is no leader */
