@@ -280,7 +280,8 @@ struct read_point {
     /* True if this OP_GET or OP_LIST continues an earlier read, for example to get the next page.
      * The request then succeeds even if `revision` has been compacted meanwhile, as long as this
      * node has not yet erased the compacted data from its disk.  The request also asks the node to
-     * delay that erasure a little. */
+     * delay that erasure a little.  It needs no read index, because the earlier read has chosen the
+     * revision, and the data at a revision never changes. */
     bool resumed;
 
     /* The node returns the result of a read in the following fields.  Other requests leave them

@@ -368,7 +368,7 @@ void reads_submit(struct node *node, struct op *op)
         done(node, op, refusal, 0);
     else if (node->n_reads > READS_MAX)
         done(node, op, ERR_OVERLOADED, 0);
-    else if (op->read.consistency == CONSISTENCY_STALE)
+    else if (op->read.consistency == CONSISTENCY_STALE || op->read.resumed)
         serve(node, op);
     else if (op->read.consistency == CONSISTENCY_LEASE && node_now(node) < raft_lease(node->raft) &&
              statemachine_applied(node->sm) >= node->commit)
