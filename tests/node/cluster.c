@@ -627,6 +627,16 @@ bool cluster_step(struct cluster *cluster, uint64_t until_ms)
     return true;
 }
 
+bool cluster_deliver_now(struct cluster *cluster)
+{
+    bool has_bodies = !TAILQ_EMPTY(&cluster->packets);
+    struct packet *packet;
+    TAILQ_FOREACH (packet, &cluster->packets, link)
+        packet->at_ms = cluster->now_ms;
+    cluster_run(cluster, 0);
+    return has_bodies;
+}
+
 void cluster_skip_time(struct cluster *cluster, uint64_t ms)
 {
     cluster->now_ms += ms;

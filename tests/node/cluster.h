@@ -54,6 +54,9 @@ uint64_t cluster_now(const struct cluster *cluster);
 /* Runs the next thing that happens; false when `until_ms` came first. */
 bool cluster_step(struct cluster *cluster, uint64_t until_ms);
 void cluster_run(struct cluster *cluster, uint64_t ms);
+/* Delivers the bodies that are on their way, without moving the clock.  What the nodes send in
+ * return stays on its way.  False if there was none. */
+bool cluster_deliver_now(struct cluster *cluster);
 /* For a test that calls node_run itself.  The first function moves the clocks and runs nothing. The
  * second returns whether the node or its disk has asked for another iteration since the last call.
  */
