@@ -125,6 +125,7 @@ const char *const sim_real_counters[] = {
     [REAL_UNSENT] = "bodies-unsent",
     [REAL_DUPLICATED] = "bodies-duplicated",
     [REAL_OLD_FORWARDS] = "forwards-repeated-after-a-restart",
+    [REAL_OLD_QUESTIONS] = "questions-repeated-to-a-deposed-leader",
     [REAL_LATE] = "bodies-late",
     [REAL_STALLS] = "disk-stalls",
     [REAL_CORRUPTED_LOG] = "log-records-corrupted",

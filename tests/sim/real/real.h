@@ -81,8 +81,9 @@ struct real_node {
     bool writing[3];        /* log, state, snapshots: the oldest job is under way */
     uint32_t held_queues;   /* a bit for each of these: no job begins */
     struct real_outgoing out[SIM_NODES_MAX][LANES];
-    struct real_packet
-        forward; /* the last to arrive with a forwarded write; `boot_id` is this node's */
+    /* The last to arrive with a forwarded write, and with a request for a read index.  Their
+     * `boot_id` is this node's. */
+    struct real_packet forward, question;
 
     /* oracle: kept across restarts, except for the first two */
     raft_index commit, applied;
@@ -166,6 +167,7 @@ enum real_counter {
     REAL_UNSENT,
     REAL_DUPLICATED,
     REAL_OLD_FORWARDS,
+    REAL_OLD_QUESTIONS,
     REAL_LATE,
     REAL_STALLS,
     REAL_CORRUPTED_LOG,
@@ -436,6 +438,9 @@ void real_net_init(struct real_node *m);
 void real_post_all(struct real_world *w, uint32_t i);
 void real_forget_outgoing(struct real_node *m);
 void real_arrive(struct real_world *w, uint32_t packet);
+/* The worst delay that a follower's question can have: a copy reaches the node `i` just after a
+ * client's request, if that node is a deposed leader. */
+void real_repeat_old_question(struct real_world *w, uint32_t i);
 void real_drop_packet(struct real_world *w, uint32_t packet);
 void real_net_end(struct real_world *w);
 

@@ -421,6 +421,7 @@ static void ask(struct real_world *w, struct real_op *op)
         next_soon(w, client);
     }
     real_submit(w, op);
+    real_repeat_old_question(w, node);
 }
 
 static void again(struct real_world *w, const struct real_op *op)

@@ -207,4 +207,5 @@ void real_leases_next(struct real_world *w)
     else
         ask->op.keepalive.lease = info.id;
     real_submit_op(w, node, &ask->op);
+    real_repeat_old_question(w, node);
 }

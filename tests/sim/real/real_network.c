@@ -107,7 +107,8 @@ void real_net_end(struct real_world *w)
     w->n_packets = 0;
     for (uint32_t i = 0; i < SIM_NODES_MAX; i++) {
         blob_unref(w->node[i].forward.body);
-        w->node[i].forward.body = NULL;
+        blob_unref(w->node[i].question.body);
+        w->node[i].forward.body = w->node[i].question.body = NULL;
     }
 }
 
@@ -214,19 +215,42 @@ static void lose(struct real_world *w, uint32_t number)
     blob_unref(packet.body);
 }
 
-static void remember_forward(struct real_node *m, const struct real_packet *packet)
+static void remember_request(struct real_node *m, const struct real_packet *packet)
 {
     static struct frame_scratch scratch;
     struct slice frames =
         slice_of(packet->body->data + ENVELOPE_SIZE, packet->body->size - ENVELOPE_SIZE);
     struct frame first;
     if (m->node->role != RAFT_LEADER || frame_decode(&frames, &scratch, &first) != OK ||
-        first.type != FRAME_FORWARD)
+        (first.type != FRAME_FORWARD && first.type != FRAME_READ_INDEX))
         return;
-    blob_unref(m->forward.body);
-    m->forward = *packet;
-    m->forward.boot_id = m->boot_id;
+    struct real_packet *last = first.type == FRAME_FORWARD ? &m->forward : &m->question;
+    blob_unref(last->body);
+    *last = *packet;
+    last->boot_id = m->boot_id;
     blob_ref(packet->body);
+}
+
+static void receive(struct real_world *w, struct real_packet packet)
+{
+    struct envelope envelope;
+    const char *why = "";
+    MUST(envelope_decode(blob_slice(packet.body), &envelope, &why) == OK, "a bad envelope: %s",
+         why);
+    TRACE("%10" PRIu64 "  n%u <- n%u lane=%d frames=%u bytes=%zu", w->now_us, packet.to + 1,
+          packet.from + 1, (int)packet.lane, envelope.n_frames, packet.body->size);
+    envelope.raft_addr = w->peers[packet.from].raft_addr;
+    real_body(w, packet.to, &envelope, packet.body);
+}
+
+void real_repeat_old_question(struct real_world *w, uint32_t i)
+{
+    const struct real_node *m = &w->node[i];
+    if (w->healed || m->question.body == NULL || !real_is_up(w, i) || m->paused ||
+        m->node->role != RAFT_LEADER || m->node->term >= w->led)
+        return;
+    w->coverage[REAL_OLD_QUESTIONS]++;
+    receive(w, m->question);
 }
 
 /* A body above the limit holds up all that follow it. */
@@ -261,16 +285,9 @@ void real_arrive(struct real_world *w, uint32_t number)
         sim_heap_add(&w->heap, w->now_us + 5000, REAL_DELIVER, number, 0, 0);
         return;
     }
-    struct envelope envelope;
-    const char *why = "";
     blob_ref(packet.body);
     real_drop_packet(w, number);
-    MUST(envelope_decode(blob_slice(packet.body), &envelope, &why) == OK, "a bad envelope: %s",
-         why);
-    TRACE("%10" PRIu64 "  n%u <- n%u lane=%d frames=%u bytes=%zu", w->now_us, packet.to + 1,
-          packet.from + 1, (int)packet.lane, envelope.n_frames, packet.body->size);
-    envelope.raft_addr = w->peers[packet.from].raft_addr;
-    remember_forward(&w->node[packet.to], &packet);
-    real_body(w, packet.to, &envelope, packet.body);
+    remember_request(&w->node[packet.to], &packet);
+    receive(w, packet);
     blob_unref(packet.body);
 }
