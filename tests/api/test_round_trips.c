@@ -130,11 +130,10 @@ static const struct row {
         GRANT KEEPALIVE "start;" KEEPALIVE,
         ETCD_KEEPALIVE "start;" ETCD_KEEPALIVE,
         "POST /v3/lease/timetolive {'ID':1};" } },
-    /* The leader confirms, commits an entry, and confirms again. */
-    { "A lease's first keepalive under each leader", 3, 1 + 1, 1 + 3, 1, {
+    /* The leader confirms, and commits an entry. */
+    { "A lease's first keepalive under each leader", 2, 1 + 1, 1 + 2, 1, {
         GRANT "start;" KEEPALIVE,
         ETCD_KEEPALIVE } },
-    /* The leader confirms, and commits an entry. */
     { "A keepalive of a key's own lease", 2, 1 + 1, 1 + 2, 1, {
         "PUT /kv/k?ttl=1h {'value':'new'}; GET /kv/k; start;" KEEPALIVE } },
     { "A lease's time to live, and then its keys", 1 + 1, 1 + 1, 2 + 2, 0, {
@@ -174,7 +173,7 @@ static const struct row {
         "POST /locks/m; start; DELETE /locks/m?lease=$lease;" } },
     /* After the release, the waiter sends its lease's first keepalive, and reads the queue.  The
      * keepalive's entry may queue behind the entry that ends the former holder's lease. */
-    { "REST: a lock passes on", 2 + 3 + 1, 3 + 2 + 1, 4 + 4 + 2, 3, {
+    { "REST: a lock passes on", 2 + 2 + 1, 3 + 2 + 1, 4 + 3 + 2, 3, {
         "other POST /locks/m; begin POST /locks/m?wait=1m; start;"
             "other begin DELETE /locks/m?lease=$lease; await 'token';" } },
     /* It writes its key, and reads the queue. */

@@ -210,7 +210,9 @@ static void on_renewal_logged(struct op *logged)
         waiting.op->err = check_own_lease(node, &query, &renewed);
         answer_keepalive(node, waiting.op, &renewed);
     } else if (!waiting.is_own && (logged->err == OK || logged->err == ERR_NO_LEASE)) {
-        submit_keepalive(node, waiting.op);
+        /* If this node still leads the entry's term, the commit has confirmed that once more. */
+        waiting.op->write.confirming_term = logged->write.only_term;
+        leases_confirmed(node, waiting.op);
     } else if (logged->err == ERR_NO_LEADER) {
         writes_submit(node, waiting.op);
     } else if (waiting.is_own) {
