@@ -157,8 +157,7 @@ void wait_monitor_test(struct wait_monitor *monitor, uint64_t min_revision, uint
     struct node *node = monitor->node;
     bool lags = statemachine_revision(node->sm) < min_revision;
     uint64_t timeout_ms = lags ? LAGGING_CONDITION_TIMEOUT_MS : CONDITION_TIMEOUT_MS;
-    /* If this node lags, use a linearizable read.  Such a read asks the leader for its commit index
-     * (ReadIndex), so this node need not wait for the next heartbeat to catch up. */
+    /* If this node lags, use a linearizable read, which waits until it has caught up. */
     enum consistency consistency = lags ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
     stop_watching(monitor);
     monitor->state = MONITOR_TESTING;
