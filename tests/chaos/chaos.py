@@ -375,6 +375,7 @@ class Run:
             self.problems += [*queues.problems(lambda query: self.listing(cluster.data_nodes()[0], query))][:5]
         self.problems += [*locks.problems()][:5]
         self.count("locks held", len(locks.holds))
+        self.count("leases renewed", locks.renewals)
         self.count("slots held", len(queues.holds))
         self.count("jobs finished", len(queues.submitted))
 

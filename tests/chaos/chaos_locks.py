@@ -2,6 +2,7 @@
 
 A client holds the lock from the response until it sends the release, but no longer than its lease was promised.  No two
 such times may overlap, and the fencing tokens must grow.  Requests are retried on other nodes, so copies of them meet.
+Another client renews leases at all nodes: none may end early, and none may be renewed after its revocation.
 """
 
 import base64
@@ -141,6 +142,31 @@ class Contender(LeaseHolder):
             self.send("DELETE", f"/leases/{self.lease:016x}")
 
 
+class Renewer(LeaseHolder):
+    def keepalive(self, node, lease):
+        """The status, or None."""
+        response = self.request(node, "POST", f"/leases/{lease}/keepalive", None, self.pool.cluster.client_headers)
+        return response and response.status
+
+    def attempt(self):
+        promised_until = time.monotonic() + self.ttl
+        lease = self.send("POST", "/leases", {"ttl": f"{self.ttl}s"})["lease"]
+        for _ in range(self.rng.randrange(1, 20)):
+            node, sent = self.rng.choice(self.pool.cluster.data_nodes()), time.monotonic()
+            status = self.keepalive(node, lease)
+            if status == 404 and time.monotonic() < promised_until:
+                self.pool.lease_problems.append(f"{node.name} says that the lease {lease} has ended early")
+            if status == 404 or not self.pool.goes_on_after(self.pool.pause_s):
+                return
+            if status == 200:
+                promised_until = sent + self.ttl
+                self.pool.renewals += 1
+        self.send("DELETE", f"/leases/{lease}")
+        for node in self.pool.cluster.data_nodes():
+            if self.keepalive(node, lease) == 200:
+                self.pool.lease_problems.append(f"{node.name} has renewed the lease {lease} after its revocation")
+
+
 class Locks(Checker):
     """with Locks(cluster, seed, slowdown, request_s) as locks: ...; locks.problems()"""
 
@@ -150,6 +176,8 @@ class Locks(Checker):
         super().__init__(cluster)
         self.holds, self.pause_s, self.request_s = [], 0.02 * slowdown, request_s
         self.threads = [Contender(self, api, seeded(seed, f"contender {i}")) for i, api in enumerate(self.APIS)]
+        self.threads.append(Renewer(self, seeded(seed, "renewer")))
+        self.renewals, self.lease_problems = 0, []
 
     def wait_for_each_api(self, since):
         def served():
@@ -163,6 +191,7 @@ class Locks(Checker):
         )
 
     def problems(self):
+        yield from self.lease_problems
         for earlier, later in itertools.pairwise(sorted(self.holds)):
             if later.begin < earlier.end:
                 yield f"the lock had two holders: {earlier} and {later}"
