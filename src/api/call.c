@@ -461,6 +461,12 @@ void call_catch_up_locally(struct call *call, void (*finish)(struct call *))
     submit_barrier(call, CONSISTENCY_SERIALIZABLE, finish);
 }
 
+void call_check_revision(struct call *call, uint64_t revision, void (*finish)(struct call *))
+{
+    call_prepare(call, OP_BARRIER)->read.at = (struct when){ WHEN_REVISION, revision };
+    call_submit_op(call, finish);
+}
+
 void call_submit_again(struct call *call)
 {
     if (!call_reserve_op(call)) {

@@ -273,6 +273,9 @@ void call_catch_up_if_possible(struct call *call, void (*finish)(struct call *))
 /* Waits until this node has applied all that it has ever shown to a client, like a serializable
  * read.  That normally takes no time, and no message to the leader. */
 void call_catch_up_locally(struct call *call, void (*finish)(struct call *));
+/* Waits like a read with the request's consistency.  Fails with ERR_OUT_OF_RANGE if the cluster has
+ * not reached `revision`. */
+void call_check_revision(struct call *call, uint64_t revision, void (*finish)(struct call *));
 /* Submits an encoded command as a write, and takes over the caller's reference to `command`.  One
  * call may submit several writes in turn. */
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));

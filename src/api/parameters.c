@@ -314,10 +314,6 @@ static bool check_combination(struct parameters *o, struct problem *problem)
                            "parameters \"ttl\" and \"lease\" cannot be combined");
     if ((o->given & PARAMS_PAST) == PARAMS_PAST)
         return problem_invalid(problem, "parameters \"at\" and \"revision\" cannot be combined");
-    /* A stale read with ?at=N may reach a lagging node, which would reject N as a future revision.
-     * So also set `o->revision`, which makes the node wait until it has applied N. */
-    if (o->at.kind == WHEN_REVISION && o->consistency == CONSISTENCY_STALE)
-        o->revision = o->at.value;
     if (o->stored && (o->given & PARAM_AFTER) == 0)
         return problem_invalid(problem, "parameter \"stored\" requires \"after\"");
     if (o->count_only && (o->given & PARAM_CURSOR))

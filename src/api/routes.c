@@ -376,24 +376,12 @@ static bool is_event_source(const struct call *call)
            !http_request_query(call->http, "wait", &wait);
 }
 
-void route_request(struct call *call)
+static void route_admitted(struct call *call)
 {
     struct http_request *request = call->http;
     struct problem problem;
-    bool from_node = call->from_node, is_grpc = grpc_stream_of(request) != NULL;
-
-    call->route = is_grpc ? NULL : find_route(request, from_node);
-    call->is_event_source = is_event_source(call);
-    bool is_etcd = call->route == NULL && !from_node && etcd_match_route(call);
-    bool origin_ok = from_node || check_origin(call, &problem);
-    if (call->worker->stopping)
-        call_fail_err(call, ERR_SHUTTING_DOWN,
-                      "this node is stopping and does not accept new requests");
-    else if (origin_ok && !from_node && is_preflight(call))
-        call_reply(call, 204, NULL, (struct slice){ 0 });
-    else if (!from_node && !call_admit(call, origin_ok, &problem))
-        call_fail(call, &problem);
-    else if (call->route == NULL && from_node)
+    bool is_etcd = call->rpc != NULL;
+    if (call->route == NULL && call->from_node)
         call_reject(call, ERR_NO_ROUTE, "clients use the node's --http-addr",
                     "this port is for the nodes of the cluster");
     else if (call->route == NULL && is_etcd && asks_for_websocket(request))
@@ -410,4 +398,51 @@ void route_request(struct call *call)
         call_fail(call, &problem);
     else if (!witness_port_refuses(call))
         dispatch_with_deadline(call);
+}
+
+static void admit_again(struct call *call)
+{
+    struct problem problem;
+    if (call_admit_again(call, &problem))
+        route_admitted(call);
+    else
+        call_fail(call, &problem);
+}
+
+static bool is_stream(const struct call *call)
+{
+    return call->route != NULL && (call->route->handle == watch_get || etcd_is_stream(call));
+}
+
+static void admit(struct call *call, bool origin_ok, struct problem *problem)
+{
+    bool is_admitted = call_admit(call, origin_ok, problem);
+    if (origin_ok && call_depends_on_auth_switch(call, is_stream(call)))
+        call_await_auth_switch(call, admit_again);
+    else if (is_admitted)
+        route_admitted(call);
+    else
+        call_fail(call, problem);
+}
+
+void route_request(struct call *call)
+{
+    struct http_request *request = call->http;
+    struct problem problem;
+    bool from_node = call->from_node, is_grpc = grpc_stream_of(request) != NULL;
+
+    call->route = is_grpc ? NULL : find_route(request, from_node);
+    call->is_event_source = is_event_source(call);
+    if (call->route == NULL && !from_node)
+        etcd_match_route(call);
+    bool origin_ok = from_node || check_origin(call, &problem);
+    if (call->worker->stopping)
+        call_fail_err(call, ERR_SHUTTING_DOWN,
+                      "this node is stopping and does not accept new requests");
+    else if (origin_ok && !from_node && is_preflight(call))
+        call_reply(call, 204, NULL, (struct slice){ 0 });
+    else if (from_node)
+        route_admitted(call);
+    else
+        admit(call, origin_ok, &problem);
 }

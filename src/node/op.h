@@ -220,7 +220,8 @@ enum consistency {
      * 6.4.1). */
     CONSISTENCY_LEASE,
     /* Reads this node's state without asking the leader.  After a restart, the result may even be
-     * older than results that this node returned before the restart. */
+     * older than results that this node returned before the restart.  The node does ask the leader
+     * before it refuses the read for a future revision or a missing permission. */
     CONSISTENCY_STALE,
     /* Like CONSISTENCY_STALE, but the result is never older than an earlier result from this node,
      * including that of a write while the node can reach a majority.  A restart can set the node's
@@ -271,7 +272,8 @@ struct read_point {
     uint64_t revision;
     /* A point in the past, such as a date or an age.  An age is measured by this node's clock.
      * OP_RESOLVE converts this point to a revision.  OP_GET and OP_LIST read the keys as of this
-     * point, unless `revision` is set. */
+     * point, unless `revision` is set.  OP_BARRIER only checks that a revision is not in the
+     * future. */
     struct when at;
     /* A transaction makes several changes under one revision.  If `sub` is not 0, OP_GET and
      * OP_LIST see everything up to `revision`, plus the first `sub` changes of the next

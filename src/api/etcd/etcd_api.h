@@ -18,10 +18,11 @@ struct h2_stream;
 #define ETCD_CLUSTER_VERSION "3.7.0"
 #define ETCD_TOO_LARGE_TEXT "etcdserver: request is too large"
 
-/* Returns true if the request belongs to etcd's API, by gRPC or by the JSON gateway.  For such a
- * request, the function also creates call->rpc, and sets call->route to the requested method, or to
- * NULL if the method is unknown. */
-bool etcd_match_route(struct call *call);
+/* If the request belongs to etcd's API, by gRPC or by the JSON gateway, creates call->rpc, and sets
+ * call->route to the requested method, or to NULL if the method is unknown. */
+void etcd_match_route(struct call *call);
+/* Returns true for a call of etcd's API that lasts until its client ends it, such as Watch. */
+bool etcd_is_stream(const struct call *call);
 /* Returns the name of the method with index `i`, such as "etcdserverpb.KV/Range", or NULL if `i` is
  * past the last method.  The method's metrics have the same index in worker->methods. */
 const char *etcd_method_name(size_t i);

@@ -126,7 +126,15 @@ static bool strip(struct slice *path, const char *prefix, size_t kept)
     return true;
 }
 
-bool etcd_match_route(struct call *call)
+bool etcd_is_stream(const struct call *call)
+{
+    const struct method *method = call->rpc != NULL ? call->rpc->method : NULL;
+    return method != NULL &&
+           (method->handle == etcd_watch || method->handle == etcd_lease_keepalive ||
+            method->handle == etcd_observe);
+}
+
+void etcd_match_route(struct call *call)
 {
     struct slice path = http_request_path(call->http);
     bool is_grpc = grpc_stream_of(call->http) != NULL;
@@ -134,7 +142,7 @@ bool etcd_match_route(struct call *call)
     if (!is_grpc) {
         if (!strip(&path, "/v3/", 1) && !strip(&path, "/v3beta/", 1) &&
             !strip(&path, "/v3alpha/", 1))
-            return false;
+            return;
         /* etcd also serves its lease methods under the older path /kv/lease/. */
         strip(&path, "/kv/lease/", strlen("/lease/"));
     }
@@ -146,10 +154,7 @@ bool etcd_match_route(struct call *call)
     if (found != NULL) {
         call->rpc->counts = &call->worker->methods[found - methods];
         call->rpc->counts->started++;
-        call->rpc->client_retries = found->handle == etcd_watch ||
-                                    found->handle == etcd_lease_keepalive ||
-                                    found->handle == etcd_observe || found->handle == etcd_login;
+        call->rpc->client_retries = etcd_is_stream(call) || found->handle == etcd_login;
     }
     call->route = found != NULL ? &found->route : NULL;
-    return true;
 }

@@ -512,26 +512,12 @@ static void begin_measuring(struct call *call)
         begin_batch(call, limit_of(range->request));
 }
 
-/* Checks that the requested revision exists, and then starts to compute the size of the response.
- * etcd's clients expect an error if they ask for a future revision.  Without this check, the node
- * would instead wait until that revision exists. */
-static void check_revision(struct call *call)
+static void on_revision_checked(struct call *call)
 {
-    uint64_t revision = (uint64_t)call->rpc->read->request->revision;
     if (rpc_failed(call, 0))
         return;
-    if (revision <= call->node_status.revision) {
-        call->parameters.consistency = CONSISTENCY_STALE;
-        begin_measuring(call);
-    } else if (call->op.read.consistency != CONSISTENCY_LINEARIZABLE &&
-               call->node_status.leader != 0) {
-        /* The revision may exist although this node has not applied it yet.  Catch up with the
-         * leader, and check again. */
-        call->parameters.consistency = CONSISTENCY_LINEARIZABLE;
-        call_submit(call, OP_BARRIER, check_revision);
-    } else {
-        rpc_fail(call, error_of(ERR_OUT_OF_RANGE, NULL));
-    }
+    call->parameters.consistency = CONSISTENCY_STALE;
+    begin_measuring(call);
 }
 
 void range_measure(struct call *call, struct range_read *range, void (*done)(struct call *))
@@ -541,8 +527,9 @@ void range_measure(struct call *call, struct range_read *range, void (*done)(str
     range->done = done;
     if (call->rpc->measuring_deadline_ms == 0)
         call->rpc->measuring_deadline_ms = call_now_ms(call) + call->parameters.timeout_ms;
+    /* etcd's clients expect an error for a future revision, but the read would wait for it. */
     if (range->view.revision == 0 && range->request->revision > 0)
-        call_submit(call, OP_BARRIER, check_revision);
+        call_check_revision(call, (uint64_t)range->request->revision, on_revision_checked);
     else
         begin_measuring(call);
 }

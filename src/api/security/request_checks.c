@@ -166,10 +166,15 @@ bool call_parse_token(const struct call *call, const char *token, struct credent
     return parse_credential(call, header, NULL, credential, why);
 }
 
+static const char *given_token(struct call *call)
+{
+    return is_etcd_call(call) ? call->dialect->credential(call)
+                              : http_request_header(call->http, "Authorization");
+}
+
 static bool read_credential(struct call *call, struct error_text *why)
 {
-    const char *given = is_etcd_call(call) ? call->dialect->credential(call)
-                                           : http_request_header(call->http, "Authorization");
+    const char *given = given_token(call);
     if (is_etcd_call(call) && given != NULL && strchr(given, ' ') == NULL)
         return call_parse_token(call, given, &call->op.credential, why);
     if (given == NULL && call->is_event_source && call->sealed_token == NULL)
@@ -192,7 +197,8 @@ static bool retry_with_credential(struct call *call)
 {
     struct op *op = &call->op;
     struct error_text why;
-    bool repeatable = op_is_read(op) || (op_is_write(op) && op->outcome == OUTCOME_NOT_APPLIED);
+    bool changes = op_is_write(op) || op->type == OP_CHANGE;
+    bool repeatable = op_is_read(op) || (changes && op->outcome == OUTCOME_NOT_APPLIED);
     if (op->credential.kind != CREDENTIAL_UNCHECKED || !repeatable || call->worker->stopping ||
         !read_credential(call, &why) || op->credential.kind == CREDENTIAL_NONE)
         return false;
@@ -388,6 +394,43 @@ bool call_admit(struct call *call, bool origin_ok, struct problem *problem)
     overload_record(OVERLOAD_RATE);
     *problem = limit;
     return false;
+}
+
+/* ---- Authentication that was just enabled or disabled at another node */
+
+bool call_depends_on_auth_switch(struct call *call, bool is_stream)
+{
+    const struct api *api = call->worker->api;
+    if (api->config.admission == NULL || api->detached ||
+        admission_requires_auth(api->config.admission))
+        return false;
+    if (call->route == NULL || call->is_probe || call->route->needs == NEEDS_PROBE ||
+        is_public_route(call) || call->is_over_limit || call->has_wrong_credential)
+        return false;
+    bool is_health_check = call->route->needs == NEEDS_OPTIONAL && !is_etcd_call(call);
+    if (given_token(call) == NULL)
+        return call->op.credential.kind == CREDENTIAL_NONE && !is_health_check;
+    /* While authentication is off, the token is ignored.  If the node then denies an op,
+     * retry_with_credential reads the token, but a stream has lost its headers by then. */
+    return is_stream && call->op.credential.kind == CREDENTIAL_UNCHECKED && !call->is_anonymous;
+}
+
+void call_await_auth_switch(struct call *call, void (*finish)(struct call *))
+{
+    call->op.need.identity = false;
+    call->parameters.timeout_ms = call->worker->api->defaults.timeout_ms;
+    call_catch_up_if_possible(call, finish);
+}
+
+bool call_admit_again(struct call *call, struct problem *problem)
+{
+    /* If the node could not catch up, its own state decides. */
+    call->op.err = OK;
+    call->op.credential = (struct credential){ .kind = CREDENTIAL_UNCHECKED };
+    call->is_anonymous = false;
+    bool identified = identify(call, problem) || admit_anonymous(call);
+    call_set_client(call);
+    return identified;
 }
 
 /* ---- Checking the route's permission */

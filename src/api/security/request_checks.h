@@ -19,6 +19,13 @@ struct call;
  * already in `problem`.  The request still counts against the rate limits.  The function then
  * returns false, and overwrites `problem` only if a rate limit is exceeded. */
 bool call_admit(struct call *call, bool origin_ok, struct problem *problem);
+/* Call after call_admit, whatever it has returned.  Returns true if the request would be refused
+ * wrongly if this node has missed etcd's `auth enable` or `auth disable`.  The caller must then
+ * catch up with call_await_auth_switch, and use the verdict of call_admit_again in `finish`. */
+bool call_depends_on_auth_switch(struct call *call, bool is_stream);
+void call_await_auth_switch(struct call *call, void (*finish)(struct call *));
+/* Like call_admit, but does not count the request against the rate limits again. */
+bool call_admit_again(struct call *call, struct problem *problem);
 /* Parses a bare token, without the "Bearer " prefix, into `credential`.  Returns false, with the
  * reason in `why`, if the token is malformed or is an expired login token. */
 bool call_parse_token(const struct call *call, const char *token, struct credential *credential,

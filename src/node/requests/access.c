@@ -257,17 +257,14 @@ static enum access refuse(struct op *op, enum err err)
     return ACCESS_REFUSED;
 }
 
-/* This node has denied `op` with `err`, but its state may be outdated.  Returns true if `op` can
- * fail at once, and false if the node should catch up with the leader and check again. */
-static bool is_denial_final(struct node *node, const struct op *op, enum err err)
+/* This node has denied `op`, but its state may be outdated.  Returns true if `op` can fail at once,
+ * and false if the node should catch up with the leader and check again. */
+static bool is_denial_final(struct node *node, const struct op *op)
 {
     bool reads = op_is_read(op);
-    bool accepts_stale_state = reads && op->read.consistency == CONSISTENCY_STALE;
-    /* A stale read may be served from any state that has reached `min_revision`, so it may also be
-     * denied on the basis of that state.  But a client gives up on a credential that was called
-     * invalid, so ask the leader first if there is one. */
-    bool can_verify_identity = err == ERR_UNAUTHENTICATED && node->leader != 0;
-    if (accepts_stale_state && !can_verify_identity)
+    /* A stale read must be answered without a leader too.  It may be served from any state that has
+     * reached `min_revision`, so it may then also be denied on the basis of that state. */
+    if (reads && op->read.consistency == CONSISTENCY_STALE && node->leader == 0)
         return op->read.min_revision <= statemachine_revision(node->sm);
     /* An invalid root token stays invalid after catching up, because that token is not in the log.
      * But during an import from etcd, a valid root token is denied access to keys too, and catching
@@ -316,7 +313,7 @@ enum access access_submit(struct node *node, struct op *op)
      * up. */
     if (err == ERR_NOT_FINALIZED)
         return ACCESS_LATER;
-    return is_denial_final(node, op, err) ? refuse(op, err) : ACCESS_RECHECK;
+    return is_denial_final(node, op) ? refuse(op, err) : ACCESS_RECHECK;
 }
 
 bool access_admit(struct node *node, struct op *op)

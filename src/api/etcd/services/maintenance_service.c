@@ -212,16 +212,15 @@ static void begin_hashing(struct call *call)
     hashing->revision = request->revision > 0 ? (uint64_t)request->revision : hashing->latest;
     /* The data at a fixed revision never changes, so the reads need no check with the leader. */
     call->parameters.consistency = CONSISTENCY_STALE;
-    if (hashing->revision > hashing->latest)
-        rpc_fail(call, error_of(ERR_OUT_OF_RANGE, NULL));
-    else
-        call_list(call, &(struct list_query){ .limit = PAGE_KEYS_MAX }, hashing->revision,
-                  hash_page);
+    call_list(call, &(struct list_query){ .limit = PAGE_KEYS_MAX }, hashing->revision, hash_page);
 }
 
 void etcd_hash_keys(struct call *call)
 {
-    call_catch_up_if_possible(call, begin_hashing);
+    const Etcd__HashRequest *request = call->rpc->request;
+    call->parameters.consistency = CONSISTENCY_AVAILABLE;
+    call_check_revision(call, request->revision > 0 ? (uint64_t)request->revision : 0,
+                        begin_hashing);
 }
 
 /* ---- gRPC's health service.  The service name "" means the whole server, which is SERVING if

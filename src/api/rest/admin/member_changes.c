@@ -407,11 +407,16 @@ static bool certificate_matches(const struct call *call, const struct member_cha
                        change->raft_addr);
 }
 
+/* Submits the change if the request is `good`.  Otherwise fails with `problem`, unless this node's
+ * list of members may be outdated: then the node catches up, and the handler runs again. */
 static void submit_or_fail(struct call *call, bool good, const struct problem *problem)
 {
+    bool has_caught_up = call->op.type == OP_BARRIER;
     if (good)
         call_submit_member_change(call, on_changed);
-    else
+    else if (!has_caught_up && (problem->err == ERR_NO_MEMBER || problem->err == ERR_MEMBER_EXISTS))
+        call_catch_up_if_possible(call, call->finish);
+    else if (!has_caught_up || !call_op_failed(call))
         call_fail(call, problem);
 }
 

@@ -396,6 +396,11 @@ bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err
 {
     *err = OK;
     switch (op->type) {
+    case OP_BARRIER:
+        if (op->read.at.kind == WHEN_REVISION &&
+            op->read.at.value > statemachine_revision(node->sm))
+            *err = ERR_OUT_OF_RANGE;
+        return true;
     case OP_GET:
     case OP_LIST:
         return read_keys(node, op, work, err);

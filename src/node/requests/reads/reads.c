@@ -250,6 +250,24 @@ static void begin_again(struct node *node, struct op *op)
     TAILQ_INSERT_TAIL(&node->reads->applying, op, link);
 }
 
+/* Returns true if a stale read may have failed with `err` only because this node lags.  The client
+ * may have got the revision, or a permission that its transaction needs, from another node. */
+static bool may_be_refused_for_lag(const struct node *node, const struct op *op, enum err err)
+{
+    if (op->read.consistency != CONSISTENCY_STALE)
+        return false;
+    return err == ERR_OUT_OF_RANGE || (err == ERR_FORBIDDEN && node->leader != 0);
+}
+
+static void repeat_as_linearizable(struct node *node, struct op *op)
+{
+    op_clear_result(op);
+    op->read.stage = READ_STATE;
+    op->read.consistency = CONSISTENCY_LINEARIZABLE;
+    TAILQ_INSERT_TAIL(&node->reads->asking, op, link);
+    node_wake(node);
+}
+
 static void serve(struct node *node, struct op *op)
 {
     enum err refusal = serving_refusal(node, GATE_IN_FLIGHT);
@@ -291,6 +309,8 @@ static void serve(struct node *node, struct op *op)
     bool has_ended = query_state(node, op, op->read.stage == READ_LARGE ? &node->work : NULL, &err);
     if (has_ended && query_must_begin_again(op, err))
         begin_again(node, op);
+    else if (has_ended && may_be_refused_for_lag(node, op, err))
+        repeat_as_linearizable(node, op);
     else if (has_ended)
         done(node, op, err, staleness);
     else if (op->read.awaited_pages != 0)
