@@ -441,6 +441,14 @@ void call_submit_linearizable(struct call *call, void (*finish)(struct call *))
     submit_with(call, &latest, finish);
 }
 
+void call_submit_stale(struct call *call, void (*finish)(struct call *))
+{
+    const struct parameters local = { .timeout_ms = call->parameters.timeout_ms,
+                                      .consistency = CONSISTENCY_STALE,
+                                      .max_stale_ms = UINT64_MAX };
+    submit_with(call, &local, finish);
+}
+
 static void submit_barrier(struct call *call, enum consistency consistency,
                            void (*finish)(struct call *))
 {

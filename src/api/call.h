@@ -260,6 +260,8 @@ void call_submit_op(struct call *call, void (*finish)(struct call *));
 /* Like call_submit_op, but ignores the request's consistency and redirect parameters.  A read is
  * always linearizable, and the client is never redirected to the leader. */
 void call_submit_linearizable(struct call *call, void (*finish)(struct call *));
+/* Like call_submit_linearizable, but reads this node's state, however old it is. */
+void call_submit_stale(struct call *call, void (*finish)(struct call *));
 /* Submits call->op once more, and keeps its deadline and its `finish` callback. */
 void call_submit_again(struct call *call);
 

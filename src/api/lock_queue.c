@@ -4,8 +4,8 @@
  * watches the predecessor, and lists the keys again when the predecessor changes.
  *
  * The watch starts right after the store revision at which the keys were listed, so no change is
- * missed.  It times out regularly, so that the waiter can renew its lease and check its
- * deadline. */
+ * missed.  It times out regularly, so that the waiter can renew its lease, check its deadline, and
+ * check that its own key still exists. */
 #include <api/lock_queue.h>
 
 #include <auth/auth.h>
@@ -27,6 +27,8 @@ enum {
      * the key, so the watch does not fire.  In that case the waiter polls: it lists the queue at
      * this interval. */
     DETACHED_POLL_MS = 1000,
+    /* How often a waiter checks that its own key still exists. */
+    OWN_KEY_CHECK_MS = 2000,
     /* The timeout of a write that removes an abandoned key or lease.  No client waits for that
      * write, so the timeout can be long enough to outlast an election. */
     CLEANUP_TIMEOUT_MS = 60 * 1000,
@@ -53,6 +55,7 @@ void *lock_queue_new_waiter(struct call *call, size_t size, struct slice name)
     struct lock_waiter *waiter = memory_new(size + key_buffer_size);
     call->ctx = waiter;
     waiter->limit = 1;
+    waiter->op_timeout_ms = call->parameters.timeout_ms;
     char *key = (char *)waiter + size;
     slice_copy(key, name);
     waiter->suffix = strcpy(key + name.size, "/");
@@ -305,15 +308,13 @@ static void on_watched(struct call *call)
         waiter->needs_scan = true;
     /* Do not renew the lease early.  Each change to a semaphore's queue wakes all of its waiters,
      * so renewing at every wake-up would cause a flood of renewals. */
-    bool is_early = call->op.watch.changes.size > 0 && !waiter->needs_scan &&
-                    time_to_renewal_ms(waiter, call_now_ms(call)) > 0;
-    if (waiter->ttl_ms == 0) {
-        continue_waiting(call);
-    } else if (is_early || waiter->poll_end_ms != 0) {
+    uint64_t now_ms = call_now_ms(call);
+    bool is_early = !waiter->needs_scan && now_ms < waiter->deadline_ms &&
+                    time_to_renewal_ms(waiter, now_ms) > 0;
+    if (waiter->ttl_ms == 0 || is_early || waiter->poll_end_ms != 0) {
         call->parameters.timeout_ms = waiter->op_timeout_ms;
         continue_waiting(call);
     } else if (!finish_if_interrupted(call)) {
-        uint64_t now_ms = call_now_ms(call);
         uint64_t left_ms = saturating_sub(waiter->deadline_ms, now_ms);
         /* Let the renewal take as long as the client is still willing to wait for the lock, so that
          * it can outlast an election.  Add `op_timeout_ms`, so that a renewal at the very end of
@@ -325,16 +326,51 @@ static void on_watched(struct call *call)
     }
 }
 
-/* Returns how long a REST client's waiter may watch before it has something else to do. */
+/* Returns how long the waiter may watch before it has something else to do. */
 static uint64_t watch_timeout_ms(const struct lock_waiter *waiter, uint64_t now_ms)
 {
-    uint64_t timeout_ms = waiter->deadline_ms - now_ms;
+    uint64_t timeout_ms = waiter->own_key_check_ms - now_ms;
+    if (waiter->ttl_ms == 0)
+        return timeout_ms;
+    timeout_ms = MIN(timeout_ms, waiter->deadline_ms - now_ms);
     if (waiter->has_detached_key_ahead)
         timeout_ms = MIN(timeout_ms, DETACHED_POLL_MS);
     if (waiter->poll_end_ms != 0)
         return MIN(timeout_ms, waiter->poll_end_ms - now_ms);
-    return MIN(timeout_ms, waiter->limit > 1 ? time_to_renewal_ms(waiter, now_ms)
-                                             : waiter->ttl_ms / RENEWALS_PER_TTL);
+    return MIN(timeout_ms, time_to_renewal_ms(waiter, now_ms));
+}
+
+/* Returns true if `item`, which has the name of the waiter's key, is still the waiter's entry. */
+static bool is_own_entry(const struct lock_waiter *waiter, const struct kv_item *item)
+{
+    return item->create_revision == waiter->position &&
+           (item->lease == waiter->lease || !waiter->uses_etcd_api);
+}
+
+static void on_own_key_checked(struct call *call)
+{
+    struct lock_waiter *waiter = call->ctx;
+    const struct op *op = &call->op;
+    bool is_removed =
+        op->err == ERR_KEY_NOT_FOUND || (op->err == OK && !is_own_entry(waiter, &op->get.item));
+    /* A failed check does not end the wait.  If the problem lasts, the watch reports it. */
+    op_clear_result(&call->op);
+    call->op.err = OK;
+    if (!is_removed)
+        continue_waiting(call);
+    else if (!finish_if_interrupted(call))
+        waiter->done(call, LOCK_REMOVED);
+}
+
+/* The end of the waiter's lease deletes its key, which the watch on the predecessor does not show.
+ * A stale read is enough to notice that, because this node has already listed the key.  So the
+ * check costs no message, and the same however long the queue is. */
+static void check_own_key(struct call *call)
+{
+    struct lock_waiter *waiter = call->ctx;
+    waiter->own_key_check_ms = call_now_ms(call) + OWN_KEY_CHECK_MS;
+    call_prepare(call, OP_GET)->get.key = waiter->key;
+    call_submit_stale(call, on_own_key_checked);
 }
 
 static void continue_waiting(struct call *call)
@@ -355,9 +391,10 @@ static void continue_waiting(struct call *call)
         call_write(call, encode_if_waiting(waiter, dequeue), on_left);
     } else if (waiter->poll_end_ms != 0 && now_ms >= waiter->poll_end_ms) {
         waiter->done(call, LOCK_STILL_QUEUED);
+    } else if (now_ms >= waiter->own_key_check_ms) {
+        check_own_key(call);
     } else {
-        if (waiter->ttl_ms != 0)
-            call->parameters.timeout_ms = (uint32_t)watch_timeout_ms(waiter, now_ms);
+        call->parameters.timeout_ms = (uint32_t)watch_timeout_ms(waiter, now_ms);
         call_watch(call, &waiter->watch, on_watched);
     }
 }
@@ -402,8 +439,8 @@ static void add_key_ahead(struct lock_waiter *waiter, const struct kv_item *item
 static void examine_key(struct lock_waiter *waiter, const struct kv_item *item)
 {
     uint64_t position = item->create_revision;
-    if (position == waiter->position && slice_equal(item->key, waiter->key))
-        waiter->found_own_key = item->lease == waiter->lease || !waiter->uses_etcd_api;
+    if (slice_equal(item->key, waiter->key))
+        waiter->found_own_key = is_own_entry(waiter, item);
     if (position >= waiter->position)
         return;
     if (waiter->limit > 1)
@@ -424,6 +461,7 @@ static void on_scanned(struct call *call)
         waiter->done(call, waiter->found_own_key ? LOCK_ACQUIRED : LOCK_REMOVED);
     } else {
         waiter->watch.next = kv_view_at(call->op.read.seen_revision);
+        waiter->own_key_check_ms = call_now_ms(call) + OWN_KEY_CHECK_MS;
         continue_waiting(call);
     }
 }

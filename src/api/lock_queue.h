@@ -53,16 +53,11 @@ struct lock_waiter {
      * client renews the lease itself. */
     uint64_t ttl_ms;
     /* The time at which the waiter gives up and leaves the queue.  A client that renews its own
-     * lease (`ttl_ms` is 0) waits without a deadline: this field and `op_timeout_ms` are
-     * ignored. */
+     * lease (`ttl_ms` is 0) waits without a deadline: this field is ignored. */
     uint64_t deadline_ms;
     /* If not 0, the wait ends at this time, and the waiter stays in the queue.  The client then
      * renews the lease with its next request, so the node does not.  Needs `ttl_ms`. */
     uint64_t poll_end_ms;
-    /* The timeout for each read or write that the waiter submits.  A renewal of the lease must be
-     * able to outlast an election, so it may run this long past `deadline_ms`.  A renewal's timeout
-     * is at most `ttl_ms`. */
-    uint32_t op_timeout_ms;
     void (*done)(struct call *call, enum lock_wait_result result);
     /* A buffer in which the handler may collect keys.  It is freed with the waiter. */
     struct encoded_items items;
@@ -81,6 +76,10 @@ struct lock_waiter {
 
     /* ---- Fields that only lock_queue.c uses */
     char *suffix;
+    /* The timeout for each read or write that the waiter submits.  A renewal of the lease must be
+     * able to outlast an election, so it may run this long past `deadline_ms`.  A renewal's timeout
+     * is at most `ttl_ms`. */
+    uint32_t op_timeout_ms;
     void (*visit)(struct lock_waiter *waiter, const struct kv_item *item);
     void (*scanned)(struct call *call);
     /* `found_own_key` is true if the latest listing of the lock's queue contained the waiter's own
@@ -102,6 +101,7 @@ struct lock_waiter {
     /* With a `limit` above 1, how many keys of the queue were deleted since the latest listing. */
     uint64_t n_deleted;
     uint64_t renewed_ms; /* When the waiter entered the queue, or last began to renew its lease. */
+    uint64_t own_key_check_ms; /* When the waiter next checks that its own key still exists. */
     /* True if the key just ahead of the waiter's in the lock's queue may have changed since the
      * queue was last listed. */
     bool needs_scan;

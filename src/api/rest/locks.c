@@ -361,7 +361,6 @@ void lock_take(struct call *call)
         lock->waiter.deadline_ms = call_now_ms(call) + parameters->wait_ms;
         if (parameters->poll_ms != 0)
             lock->waiter.poll_end_ms = call_now_ms(call) + parameters->poll_ms;
-        lock->waiter.op_timeout_ms = parameters->timeout_ms;
         lock->waiter.done = on_waited;
         call->on_denied = on_denied;
         if (is_resumed(call))

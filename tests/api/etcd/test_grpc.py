@@ -116,6 +116,24 @@ class OneNode(WithChannels, SharedCluster):
         self.assert_ends(calls[2], 2, "session is expired")
         self.assertEqual(calls[3].receive()["key"], b"l/4")
 
+    def test_a_waiter_whose_lease_ends_is_told_while_the_lock_is_held(self):
+        channel = self.connect()
+        for lease in 0xB1, 0xB2, 0xB3:
+            channel.call(g.GRANT, ID=lease, TTL=600)
+        holder = channel.call(g.LOCK, name=b"dead", lease=0xB1)
+        alive = channel.start(g.LOCK, name=b"dead", lease=0xB2)
+        wait_for("one waits", lambda: channel.call(g.RANGE, **under(b"dead"))["count"] == 2)
+        dead = [channel.start(method, name=b"dead", lease=0xB3) for method in (g.LOCK, g.CAMPAIGN)]
+        wait_for(
+            "both have written", lambda: channel.call(g.RANGE, key=b"dead/b3").get("kvs", [{}])[0].get("version") == 2
+        )
+        channel.call(g.RANGE, key=b"dead/b3")  # lets them list the queue
+        channel.call(g.REVOKE, ID=0xB3)
+        for call in dead:
+            self.assert_ends(call, 2, "session is expired")
+        channel.call(g.UNLOCK, key=holder["key"])
+        self.assertEqual(alive.receive()["key"], b"dead/b2")
+
     def test_a_waiter_finds_the_holder_in_a_queue_longer_than_a_page(self):
         channel = self.connect()
         for lease in 1, 2, 3:

@@ -101,6 +101,18 @@ class Locks(SharedCluster):
             self.assertGreaterEqual(int(won["header"]["revision"]), released["revision"])
             etcd(nodes[0], "election/resign", leader=won["leader"])
 
+    def test_a_waiter_whose_lease_ends_is_told_while_the_lock_is_held(self):
+        """Its next renewal, its next poll and its deadline are all later than the test would wait."""
+        node, name = self.cluster.followers()[0], "both/dead"
+        holders = [node.request("POST", f"/locks/{name}?ttl=1h&limit=2") for _ in range(2)]
+        for query in "", "&poll=5m", "&limit=2":
+            waiter = self.send(node, f"/locks/{name}?ttl=1h&wait=5m{query}", {})
+            entry = max(node.request("GET", f"/kv?prefix={name}/").json()["kvs"], key=lambda kv: kv["revision"])
+            self.assertEqual(node.request("DELETE", f"/leases/{entry['lease']}").status, 200)
+            self.assertEqual(json.load(waiter.getresponse())["error"]["code"], "locked")
+        for holder in holders:
+            self.assertEqual(release(node, name, holder).status, 200)
+
     def test_a_release_leaves_the_other_locks_of_a_lease(self):
         node, names = self.cluster.nodes[0], ("session/a", "session/b")
         lease = int(etcd(node, "lease/grant", TTL=600)["ID"])
