@@ -6,7 +6,7 @@
  *     link FROM TO PORT    a new route from node FROM to node TO at PORT; prints its port
  *     cut FROM TO          bytes from FROM to TO, on any route, are held back
  *     heal FROM TO         they flow again
- *     delay FROM TO MS     bytes from FROM to TO take at least so long; 0: no time
+ *     delay FROM TO MS     bytes from FROM to TO take at least so long, such as 0.5; 0: no time
  *     rate FROM TO KB      and flow at so many kB/s; 0: unlimited
  *     drop FROM TO         connections that FROM made to TO are reset
  *     count                prints the bytes carried since the start
@@ -20,6 +20,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -45,7 +46,7 @@ struct link {
 struct segment {
     struct segment *next;
     size_t begin, end;
-    uint64_t due_ms; /* when the bytes may be forwarded */
+    uint64_t due_us; /* when the bytes may be forwarded */
     unsigned char bytes[];
 };
 
@@ -71,7 +72,7 @@ static unsigned n_links;
 static struct pair *pairs[PAIRS_MAX];
 static unsigned n_pairs;
 static bool cut[NODES_MAX][NODES_MAX];
-static unsigned delay_ms[NODES_MAX][NODES_MAX];
+static uint64_t delay_us[NODES_MAX][NODES_MAX];
 static unsigned bytes_per_ms[NODES_MAX][NODES_MAX];
 static uint64_t carried;
 static char record_in[1024]; /* "": nothing is recorded */
@@ -83,11 +84,11 @@ static void die(const char *what)
     exit(1);
 }
 
-static uint64_t now_ms(void)
+static uint64_t now_us(void)
 {
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
 }
 
 static struct sockaddr_in local(uint16_t port)
@@ -172,6 +173,9 @@ static void link_accept(const struct link *link)
         close(out);
         return;
     }
+    /* Nagle's algorithm would add a delay that the nodes' own sockets do not have. */
+    setsockopt(in, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
+    setsockopt(out, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
     struct pair *pair = calloc(1, sizeof *pair);
     if (pair == NULL)
         die("memory");
@@ -190,7 +194,7 @@ static bool is_cut(const struct pipe *pipe)
 
 static short wants_in(const struct pipe *pipe)
 {
-    size_t max = delay_ms[pipe->from][pipe->to] > 0 ? IN_FLIGHT_MAX : 0;
+    size_t max = delay_us[pipe->from][pipe->to] > 0 ? IN_FLIGHT_MAX : 0;
     return !pipe->ended && !is_cut(pipe) && pipe->in_flight <= max ? POLLIN : 0;
 }
 
@@ -201,7 +205,7 @@ static bool is_full(const struct pipe *pipe)
 
 static short wants_out(const struct pipe *pipe)
 {
-    return is_full(pipe) && now_ms() >= pipe->first->due_ms ? POLLOUT : 0;
+    return is_full(pipe) && now_us() >= pipe->first->due_us ? POLLOUT : 0;
 }
 
 static bool is_error(ssize_t got)
@@ -216,12 +220,11 @@ static void segment_add(struct pipe *pipe, const unsigned char *bytes, size_t n)
     if (segment == NULL)
         die("memory");
     unsigned rate = bytes_per_ms[pipe->from][pipe->to];
-    if (pipe->busy_until_us < 1000 * now_ms())
-        pipe->busy_until_us = 1000 * now_ms();
+    if (pipe->busy_until_us < now_us())
+        pipe->busy_until_us = now_us();
     pipe->busy_until_us += rate > 0 ? 1000 * n / rate : 0;
-    *segment =
-        (struct segment){ .end = n,
-                          .due_ms = pipe->busy_until_us / 1000 + delay_ms[pipe->from][pipe->to] };
+    *segment = (struct segment){ .end = n,
+                                 .due_us = pipe->busy_until_us + delay_us[pipe->from][pipe->to] };
     memcpy(segment->bytes, bytes, n);
     *(pipe->first != NULL ? &pipe->last->next : &pipe->first) = segment;
     pipe->last = segment;
@@ -279,9 +282,10 @@ static void drop(unsigned from, unsigned to)
 
 static void run_command(const char *line)
 {
-    unsigned from = 0, to = 0, port = 0;
+    unsigned from = 0, to = 0;
+    double number = 0;
     char word[16] = "";
-    int n = sscanf(line, "%15s %u %u %u", word, &from, &to, &port);
+    int n = sscanf(line, "%15s %u %u %lf", word, &from, &to, &number);
     if (n == 1 && strcmp(word, "record") == 0) {
         const char *space = strchr(line, ' ');
         snprintf(record_in, sizeof record_in, "%s", space != NULL ? space + 1 : "");
@@ -291,17 +295,17 @@ static void run_command(const char *line)
     }
     bool good = n >= 1 && from < NODES_MAX && to < NODES_MAX;
     if (good && n == 4 && strcmp(word, "link") == 0) {
-        printf("%u\n", (unsigned)link_open(from, to, (uint16_t)port));
+        printf("%u\n", (unsigned)link_open(from, to, (uint16_t)number));
     } else if (n == 1 && strcmp(word, "count") == 0) {
         printf("%" PRIu64 "\n", carried);
     } else if (good && n == 3 && (strcmp(word, "cut") == 0 || strcmp(word, "heal") == 0)) {
         cut[from][to] = word[0] == 'c';
         puts("ok");
     } else if (good && n == 4 && strcmp(word, "delay") == 0) {
-        delay_ms[from][to] = port;
+        delay_us[from][to] = (uint64_t)(number * 1000);
         puts("ok");
     } else if (good && n == 4 && strcmp(word, "rate") == 0) {
-        bytes_per_ms[from][to] = port;
+        bytes_per_ms[from][to] = (unsigned)number;
         puts("ok");
     } else if (good && n == 3 && strcmp(word, "drop") == 0) {
         drop(from, to);
@@ -351,17 +355,20 @@ static unsigned gather(struct pollfd *fds)
     return n;
 }
 
-/* Until the first of what is delayed is due; -1: nothing is. */
-static int timeout_ms(void)
+/* The time from `now` until the next delayed segment is due; NULL: there is none. */
+static const struct timespec *timeout(uint64_t now)
 {
-    uint64_t now = now_ms(), first = UINT64_MAX;
+    static struct timespec rest;
+    uint64_t first = UINT64_MAX;
     for (unsigned i = 0; i < n_pairs; i++)
         for (int k = 0; k < 2; k++) {
             const struct pipe *pipe = &pairs[i]->pipes[k];
-            if (is_full(pipe) && pipe->first->due_ms > now && pipe->first->due_ms < first)
-                first = pipe->first->due_ms;
+            if (is_full(pipe) && pipe->first->due_us > now && pipe->first->due_us < first)
+                first = pipe->first->due_us;
         }
-    return first == UINT64_MAX ? -1 : (int)(first - now);
+    rest.tv_sec = (time_t)((first - now) / 1000000);
+    rest.tv_nsec = (long)((first - now) % 1000000 * 1000);
+    return first == UINT64_MAX ? NULL : &rest;
 }
 
 int main(void)
@@ -369,8 +376,9 @@ int main(void)
     static struct pollfd fds[1 + LINKS_MAX + 2 * PAIRS_MAX];
     signal(SIGPIPE, SIG_IGN);
     for (;;) {
+        uint64_t now = now_us(); /* before gather, or a segment could fall due between the two */
         unsigned n = gather(fds), of_links = n_links, of_pairs = n_pairs;
-        if (poll(fds, n, timeout_ms()) < 0 && errno != EINTR)
+        if (ppoll(fds, n, timeout(now), NULL) < 0 && errno != EINTR)
             die("poll");
         for (unsigned i = of_pairs; i-- > 0;) {
             const struct pollfd *pair = &fds[1 + of_links + 2 * i];
