@@ -136,6 +136,8 @@ class Cluster:
     def assign_addresses(self, locations, directory, ports):
         self.directory, self.locations, self.processes = directory, locations, [None] * len(locations)
         self.raft = [f"{location.host}:{port}" for location, port in zip(locations, ports)]
+        self.raft_listen = self.raft  # they differ if a proxy is in between
+        self.disks = [directory] * len(locations)  # each holds the data directory of a node
         self.urls = [f"http://{location.host}:{port}" for location, port in zip(locations, ports[len(locations) :])]
 
     def secured(self):
@@ -277,7 +279,7 @@ class Holdfast(Cluster):
             f"--id=node{i + 1}",
             f"--raft-addr={self.raft[i]}",
             f"--http-addr={self.urls[i].split('//')[1]}",
-            f"--data-dir={self.directory}/data",
+            f"--data-dir={self.disks[i]}/data",
             f"--peers={peers}",
         ]
 
@@ -291,7 +293,8 @@ class Holdfast(Cluster):
             f"--peer-key={self.tls.key}",
             f"--peer-ca={self.tls.ca}",
         ]
-        return [self.program, "server", *self.where(i), *(tls or []), *self.flags]
+        listen = f"--raft-listen={self.raft_listen[i]}"
+        return [self.program, "server", *self.where(i), listen, *(tls or []), *self.flags]
 
     def restore_command(self):
         return [self.program, "restore"]
@@ -348,7 +351,7 @@ class Holdfast(Cluster):
         """Until every node's file is rid of the versions compacted so far. Writers may cause later compactions."""
 
         def swept(i):
-            command = [self.program, "inspect", "meta", f"--data-dir={self.directory}/data", f"--id=node{i + 1}"]
+            command = [self.program, "inspect", "meta", f"--data-dir={self.disks[i]}/data", f"--id=node{i + 1}"]
             return int(re.search(r"\bswept\W+(\d+)", subprocess.check_output(command, text=True))[1])
 
         def has_swept():
@@ -373,10 +376,11 @@ class Etcd(Cluster):
     new_member_id = None
 
     def command(self, i):
-        return self.member_command(self.raft, i, self.urls[i], f"{self.directory}/n{i}", "new")
+        return self.member_command(self.raft, i, self.raft_listen[i], self.urls[i], f"{self.disks[i]}/n{i}", "new")
 
-    def member_command(self, members, i, url, directory, state):
-        peer = [f"{'https' if self.tls else 'http'}://{address}" for address in members]
+    def member_command(self, members, i, listen, url, directory, state):
+        scheme = "https" if self.tls else "http"
+        peer = [f"{scheme}://{address}" for address in members]
         tls = self.tls and [
             f"--{side}{flag}"
             for side in ("", "peer-")
@@ -395,7 +399,7 @@ class Etcd(Cluster):
             "--data-dir",
             directory,
             "--listen-peer-urls",
-            peer[i],
+            f"{scheme}://{listen}",
             "--initial-advertise-peer-urls",
             peer[i],
             "--listen-client-urls",
@@ -431,7 +435,7 @@ class Etcd(Cluster):
             )
 
         wait_until("adding a member", added, seconds=60, every=0.05)
-        return self.member_command([*self.raft, raft], len(self.raft), f"http://{http}", directory, "existing")
+        return self.member_command([*self.raft, raft], len(self.raft), raft, f"http://{http}", directory, "existing")
 
     def remove_new_member(self):
         post_json(f"{self.urls[0]}/v3/cluster/member/remove", {"ID": self.new_member_id})

@@ -9,7 +9,8 @@ def median(results, what):
     return statistics.median(values) if values else None
 
 
-def render(lines, markdown):
+def render(lines, markdown, labels=2):
+    """The first `labels` columns are aligned left."""
     shown, before = [], None
     for cells in lines:
         shown.append([cells[0] if cells[0] != before else ""] + cells[1:])
@@ -17,10 +18,10 @@ def render(lines, markdown):
     widths = [max(len(cells[i]) for cells in shown) for i in range(len(shown[0]))]
     out = []
     for n, cells in enumerate(shown):
-        padded = [cell.ljust(w) if i < 2 else cell.rjust(w) for i, (cell, w) in enumerate(zip(cells, widths))]
+        padded = [cell.ljust(w) if i < labels else cell.rjust(w) for i, (cell, w) in enumerate(zip(cells, widths))]
         out.append(f"| {' | '.join(padded)} |" if markdown else "  ".join(padded).rstrip())
         if n == 0 and markdown:
-            out.append("|" + "|".join("---" if i < 2 else "--:" for i in range(len(cells))) + "|")
+            out.append("|" + "|".join("---" if i < labels else "--:" for i in range(len(cells))) + "|")
     return "\n".join(out)
 
 
