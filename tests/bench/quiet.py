@@ -149,7 +149,9 @@ def main():
     if "etcd" in made:
         print(must("etcd", "--version").splitlines()[0])
     table = [[title, *map(cell, by_system.values())] for title, by_system in results.items()]
-    print(render([[f"ms; round trip {args.round_trip:g} ms, {args.disk} disk", *made], *table], args.markdown, labels=1))
+    print(
+        render([[f"ms; round trip {args.round_trip:g} ms, {args.disk} disk", *made], *table], args.markdown, labels=1)
+    )
     if args.json:
         with open(args.json, "w", encoding="utf-8") as file:
             json.dump(results, file, indent=1)

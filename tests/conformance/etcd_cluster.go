@@ -39,6 +39,8 @@ const (
 var (
 	// Each test runs in a network namespace of its own, so all ports are free.
 	portsUsed atomic.Int32
+	// The test does not tell the members apart.  So it gets at least three, and each client uses all.
+	allNodes = os.Getenv("ALL_NODES") != ""
 	// Without idle connections, which the tests would report as leaks.
 	web = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 )
@@ -212,6 +214,14 @@ func (m *member) connect(endpoints ...string) *clientv3.Client {
 	return must(clientv3.New(options))
 }
 
+// A client for the test.
+func (m *member) newClient() *clientv3.Client {
+	if allNodes {
+		return m.connect(m.cluster.endpoints()...)
+	}
+	return m.connect(m.GRPCURL())
+}
+
 func (m *member) status() *pb.StatusResponse {
 	client := m.connect(strings.Replace(m.GRPCURL(), m.bridged, m.client, 1))
 	defer client.Close()
@@ -255,7 +265,11 @@ func NewClusterV3(t testutil.TB, config *ClusterConfig) *ClusterV3 {
 	c := &ClusterV3{config: config, folder: t.TempDir(), proxy: exec.Command(os.Getenv("PROXY"))}
 	c.input, c.output = must(c.proxy.StdinPipe()), bufio.NewReader(must(c.proxy.StdoutPipe()))
 	must(0, c.proxy.Start())
-	for range config.Size {
+	size := config.Size
+	if allNodes {
+		size = max(size, 3)
+	}
+	for range size {
 		c.newMember(newAddress())
 	}
 	for _, m := range c.Members {
@@ -273,7 +287,7 @@ func NewClusterV3(t testutil.TB, config *ClusterConfig) *ClusterV3 {
 		m.WaitOK(t)
 		m.id = m.status().Header.MemberId
 		if !config.SkipCreatingClient {
-			c.clients = append(c.clients, m.connect(m.GRPCURL()))
+			c.clients = append(c.clients, m.newClient())
 		}
 	}
 	c.waitMembersAnnounced()
@@ -332,12 +346,15 @@ func (c *ClusterV3) Client(i int) *clientv3.Client { return c.clients[i] }
 func (c *ClusterV3) RandClient() *clientv3.Client  { return c.clients[rand.Intn(c.config.Size)] }
 func (c *ClusterV3) TakeClient(i int)              { c.clients[i] = nil }
 
-func (c *ClusterV3) ClusterClient() (*clientv3.Client, error) {
-	var endpoints []string
+func (c *ClusterV3) endpoints() (endpoints []string) {
 	for _, m := range c.Members {
 		endpoints = append(endpoints, m.GRPCURL())
 	}
-	client := c.Members[0].connect(endpoints...)
+	return endpoints
+}
+
+func (c *ClusterV3) ClusterClient() (*clientv3.Client, error) {
+	client := c.Members[0].connect(c.endpoints()...)
 	c.clients = append(c.clients, client)
 	return client, nil
 }
@@ -372,8 +389,7 @@ func clientFactory(clients *[]*clientv3.Client, members []*member) func() *clien
 	var lock sync.Mutex
 	*clients = nil
 	return func() *clientv3.Client {
-		m := members[rand.Intn(len(members))]
-		client := m.connect(m.GRPCURL())
+		client := members[rand.Intn(len(members))].newClient()
 		lock.Lock()
 		defer lock.Unlock()
 		*clients = append(*clients, client)

@@ -6,6 +6,7 @@ HOLDFAST_JOBS: tests at a time (4).
 
 import concurrent.futures
 import dataclasses
+import functools
 import hashlib
 import json
 import os
@@ -20,15 +21,30 @@ from support.cluster import BUG, PROGRAM, env_int
 from support.etcd_programs import isolated, need
 
 
+@functools.cache
+def functions_in(folder):
+    """{name: text} of the functions in a package's tests."""
+    text = "".join(path.read_text() for path in folder.glob("*_test.go"))
+    return {found[1]: found[0] for found in re.finditer(r"(?m)^func (\w+)\(.*(\{\n(?s:.*?)^)?\}", text)}
+
+
 @dataclasses.dataclass
 class GoTest:
     program: pathlib.Path
     folder: pathlib.Path
     name: str
+    environment: dict = dataclasses.field(default_factory=dict)
     passed: bool = False
     skipped: bool = False
     started_node: bool = False
     output: str = ""
+
+    def source(self):
+        """The text of its function, and of the functions of its package that it uses."""
+        functions, names = functions_in(self.folder), [self.name]
+        for name in names:
+            names += set(re.findall(r"\w+", functions[name])) & functions.keys() - set(names)
+        return "".join(functions[name] for name in names)
 
     def run(self, environment):
         with tempfile.TemporaryDirectory(prefix="holdfast-") as scratch:
@@ -42,6 +58,7 @@ class GoTest:
                 env={
                     **os.environ,
                     **environment,
+                    **self.environment,
                     "HOLDFAST": os.path.abspath(PROGRAM),
                     "TMPDIR": scratch,
                     "NODE_LOG": log,

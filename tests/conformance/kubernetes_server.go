@@ -1,5 +1,5 @@
-// Replaces Kubernetes' package of this name, so that each of its storage tests gets a Holdfast
-// node instead of an embedded etcd.  test_kubernetes_storage.py compiles it in.
+// Replaces Kubernetes' package of this name, so that each of its storage tests gets three Holdfast
+// nodes instead of an embedded etcd.  test_kubernetes_storage.py compiles it in.
 package testserver
 
 import (
@@ -41,13 +41,10 @@ func NewTestConfig(t testing.TB) *embed.Config {
 	return config
 }
 
-func RunEtcd(t testing.TB, config *embed.Config) *kubernetes.Client {
-	if config == nil {
-		config = NewTestConfig(t)
-	}
-	endpoint := config.ListenClientUrls[0]
-	node := exec.Command(os.Getenv("HOLDFAST"), "server", "--data-dir="+t.TempDir(),
-		"--http-addr="+endpoint.Host, "--raft-addr="+newAddress(), "--timeout=60s")
+func startNode(t testing.TB, config *embed.Config, flags ...string) {
+	node := exec.Command(os.Getenv("HOLDFAST"), "server", "--data-dir="+t.TempDir(), "--timeout=60s",
+		"--election-timeout=400-600ms")
+	node.Args = append(node.Args, flags...)
 	if interval := config.ExperimentalWatchProgressNotifyInterval; interval > 0 {
 		node.Args = append(node.Args, fmt.Sprintf("--watch-progress-interval=%dms", interval.Milliseconds()))
 	}
@@ -60,18 +57,39 @@ func RunEtcd(t testing.TB, config *embed.Config) *kubernetes.Client {
 		node.Process.Kill()
 		node.Wait()
 	})
+}
 
+// The client sends its requests to the nodes in turn, as that of an API server does.
+func RunEtcd(t testing.TB, config *embed.Config) *kubernetes.Client {
+	if config == nil {
+		config = NewTestConfig(t)
+	}
+	endpoints := []string{config.ListenClientUrls[0].Host, newAddress(), newAddress()}
+	raft := []string{newAddress(), newAddress(), newAddress()}
+	for i, endpoint := range endpoints {
+		startNode(t, config, fmt.Sprint("--id=node", i), "--http-addr="+endpoint, "--raft-addr="+raft[i],
+			"--peers="+raft[(i+1)%3]+","+raft[(i+2)%3])
+	}
+	for _, endpoint := range endpoints {
+		connect(t, endpoint).Close()
+	}
+	client := connect(t, endpoints...)
+	t.Cleanup(func() { client.Close() })
+	client.KV = storagetesting.NewKVRecorder(client.KV)
+	client.Kubernetes = storagetesting.NewKubernetesRecorder(client.Kubernetes)
+	return client
+}
+
+// Returns after a successful read.
+func connect(t testing.TB, endpoints ...string) *kubernetes.Client {
 	reconnect := grpc.ConnectParams{MinConnectTimeout: time.Minute,
 		Backoff: backoff.Config{BaseDelay: 10 * time.Millisecond, Multiplier: 1, MaxDelay: time.Second}}
-	client, err := kubernetes.New(clientv3.Config{Endpoints: []string{endpoint.String()},
+	client, err := kubernetes.New(clientv3.Config{Endpoints: endpoints,
 		Logger: zap.NewNop(), DialOptions: []grpc.DialOption{grpc.WithConnectParams(reconnect)}})
 	must(t, err)
-	t.Cleanup(func() { client.Close() })
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	_, err = client.KV.Get(ctx, "ready")
 	must(t, err)
-	client.KV = storagetesting.NewKVRecorder(client.KV)
-	client.Kubernetes = storagetesting.NewKubernetesRecorder(client.Kubernetes)
 	return client
 }

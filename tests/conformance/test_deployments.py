@@ -22,13 +22,17 @@ class Deployments(unittest.TestCase):
     def test_traefik_passes_all_protocols_with_tls(self):
         self.need("traefik")
         serve_with_tls(
-            self, "traefik-routes.yml", ["traefik", "--global.checknewversion=false", "--providers.file.filename"]
+            self,
+            "traefik-routes.yml",
+            ["traefik", "--global.checknewversion=false", "--providers.file.filename"],
+            nodes=3,
         )
 
     def test_the_manifest_meets_the_restricted_pod_security_level(self):
         self.need("kube-apiserver", "kubectl")
-        cluster = self.enterContext(Cluster(1))
-        node, port, folder = cluster.wait_ready(), cluster.ports.take(), pathlib.Path(cluster.directory)
+        cluster = self.enterContext(Cluster(3))
+        cluster.wait_ready()
+        port, folder = cluster.ports.take(), pathlib.Path(cluster.directory)
         cluster.ports.held.pop().close()
         (folder / "tokens").write_text("secret,admin,1,system:masters\n")
         subprocess.run(["openssl", "genrsa", "-out", folder / "key"], check=True, capture_output=True)
@@ -37,7 +41,7 @@ class Deployments(unittest.TestCase):
             subprocess.Popen(
                 [
                     "kube-apiserver",
-                    f"--etcd-servers={node.url}",
+                    f"--etcd-servers={','.join(node.url for node in cluster.nodes)}",
                     f"--secure-port={port}",
                     "--bind-address=127.0.0.1",
                     "--advertise-address=192.0.2.1",

@@ -89,7 +89,8 @@ class Patroni(unittest.TestCase):
         need("patroni", "postgres")
         os.environ["PYTHONPATH"] = str(unpacked("usr/lib/python3/dist-packages"))
         with Cluster(3, "--open-discovery") as cluster:
-            etcdctl = Etcdctl(cluster.wait_ready().url)
+            cluster.wait_ready()
+            etcdctl = Etcdctl(",".join(node.url for node in cluster.nodes))
             for command in (
                 "user add root:root",
                 "user grant-role root root",

@@ -136,10 +136,11 @@ class Balancer:
         self.ports.close()
 
 
-def serve_with_tls(test, example, command):
-    """One node with TLS behind a balancer with TLS."""
+def serve_with_tls(test, example, command, nodes=1):
+    """Nodes with TLS behind a balancer with TLS."""
     cluster = SecureCluster(
-        1, lambda node: [f"--tls-cert={node.cluster.path('node.crt')}", f"--tls-key={node.cluster.path('node.key')}"]
+        nodes,
+        lambda node: [f"--tls-cert={node.cluster.path('node.crt')}", f"--tls-key={node.cluster.path('node.key')}"],
     )
     cluster.make("cert", "init", ".")
     for name in "node", "balancer":
