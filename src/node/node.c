@@ -193,40 +193,12 @@ static void on_refused(void *arg, raft_id peer, const struct refusal *refusal)
         note_removed(node, refusals_removal(node));
 }
 
-/* If two processes run on copies of one data directory, they compare their *standing* (how far each
- * has got in Raft) to decide which one must stop.  Fills `out` with this node's standing, and with
- * the directory's secret key, which signs the message to the other process.
- *
- * Returns false if the key is not on disk yet.  No copy of the directory can have the key then. */
-static bool get_standing(void *arg, struct standing *out)
-{
-    const struct node *node = arg;
-    out->term = node->term;
-    out->commit = node->commit;
-    out->has_had_leader = node->leader != 0 || node->leader_lost_ms != 0;
-    return receipt_directory_key(node, out->key);
-}
-
-static void on_duplicate_wins(void *arg, raft_id peer)
-{
-    struct node *node = arg;
-    struct refusal refusal;
-    (void)peer;
-    refusal_set(&refusal, REFUSED_DUPLICATE,
-                "another process runs as the member %s, with a copy of the same data directory, "
-                "and has started earlier or seen more of the log",
-                node->config.identity.name);
-    node->host.refused(node->host.arg, &refusal);
-}
-
 struct network_events node_network_events(struct node *node)
 {
     return (struct network_events){ .on_body = inbox_body,
                                     .on_unreachable = inbox_unreachable,
                                     .on_unsent = inbox_unsent,
                                     .on_refused = on_refused,
-                                    .get_standing = get_standing,
-                                    .on_duplicate_wins = on_duplicate_wins,
                                     .arg = node };
 }
 

@@ -91,32 +91,16 @@ void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue
 
 /* ---- Receiving */
 
-void endpoint_describe_process(const struct endpoint *endpoint, struct process_headers *out)
-{
-    struct attestation attestation;
-    snprintf(out->process, sizeof out->process, "%016" PRIx64, endpoint->own.process);
-    out->n = 0;
-    out->at[out->n++] = (struct http_header){ PROCESS_HEADER, out->process };
-    if (own_attestation_against(&endpoint->own, &endpoint->events, endpoint->own.rival,
-                                &attestation)) {
-        attestation_format(&attestation, out->attestation);
-        out->at[out->n++] = (struct http_header){ ATTESTATION_HEADER, out->attestation };
-    }
-}
-
 struct http_tunnel *endpoint_upgrade(struct endpoint *endpoint, raft_id from,
                                      struct http_request *request,
                                      const struct http_tunnel_events *events)
 {
-    struct http_header headers[4] = { { "Upgrade", STREAM_PROTOCOL }, { "Connection", "Upgrade" } };
-    size_t n = 2;
-    struct process_headers process;
-    endpoint_describe_process(endpoint, &process);
-    for (size_t i = 0; i < process.n; i++)
-        headers[n++] = process.at[i];
+    const struct http_header headers[] = { { "Upgrade", STREAM_PROTOCOL },
+                                           { "Connection", "Upgrade" },
+                                           { PROCESS_HEADER, endpoint->process } };
     unsigned char envelope[ENVELOPE_SIZE];
     body_envelope(endpoint, from, 0, envelope);
-    return http_reply_tunnel(request, headers, n, slice_of(envelope, sizeof envelope), events);
+    return http_reply_tunnel(request, headers, 3, slice_of(envelope, sizeof envelope), events);
 }
 
 static enum verdict decode_and_deliver(struct endpoint *endpoint, struct blob *body,

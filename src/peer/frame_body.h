@@ -16,9 +16,7 @@
 #include <base/blob.h>
 #include <base/limits.h>
 #include <http/http.h>
-#include <peer/attestation.h>
 #include <peer/frame_queue.h>
-#include <peer/own_attestation.h>
 #include <peer/peer.h>
 #include <peer/refusal.h>
 #include <raft/raft.h>
@@ -32,13 +30,6 @@
 /* This header holds a random number that the sending process chose at startup.  If two processes
  * run as the same member, the number tells them apart. */
 #define PROCESS_HEADER "Holdfast-Process"
-/* Two processes, A and B, may run on copies of one data directory.  To decide which of them must
- * stop, they exchange signed statements about themselves, called attestations (attestation.h).
- *
- * The exchange goes through a third node.  A sends its attestation to that node in
- * ATTESTATION_HEADER, and that node passes the attestation on to B in RIVAL_HEADER. */
-#define ATTESTATION_HEADER "Holdfast-Attestation"
-#define RIVAL_HEADER "Holdfast-Rival"
 
 /* A peer connection carries Raft and other messages from a sender to a receiver.  The opposite
  * direction carries only short control codes, called answers.  This is the first byte of an
@@ -61,12 +52,8 @@ enum answer {
      * on this connection uses such blocks to test whether large messages get through
      * (path_check.h). */
     ANSWER_PADDING = ANSWER_CALL + LANES,
-    /* Warns the node that sends messages on this connection that a second process uses its member
-     * id.  This byte is followed by a `struct attestation` that identifies the second process.  The
-     * node must reply with a signed attestation of its own, framed like a batch of messages. */
-    ANSWER_CHALLENGE,
 };
-enum { NONCE_ANSWER_SIZE = 1 + sizeof(uint64_t), CHALLENGE_ANSWER_SIZE = 1 + ATTESTATION_SIZE };
+enum { NONCE_ANSWER_SIZE = 1 + sizeof(uint64_t) };
 
 /* On a peer connection, each batch of messages is preceded by its length, in this many bytes. */
 enum { LENGTH_PREFIX_SIZE = 4 };
@@ -83,12 +70,11 @@ TAILQ_HEAD(streams, stream);
 struct endpoint {
     struct transport_config config;
     char raft_addr[ADDRESS_MAX + 1]; /* The address that this node advertises to its peers. */
-    struct own_attestation own;
+    char process[2 * sizeof(uint64_t) + 1]; /* The value of PROCESS_HEADER. */
     struct event_base *base;
     struct network_events events;
     /* True after transport_start.  Until then `events` is not set, and no connection is opened. */
     bool started;
-    uint64_t started_ms;
     /* Runs on_iteration_end in transport.c, which sends the queued messages.  endpoint_wake
      * activates it. */
     struct event *iteration_end;
@@ -106,15 +92,6 @@ unsigned endpoint_tls_generation(const struct endpoint *endpoint);
 /* Limits a recurring log line to one in ten seconds.  Returns true if the line may be logged now,
  * and then stores the current time in `*last_ms`. */
 bool log_due(uint64_t *last_ms);
-
-/* The HTTP headers that identify this process in the request or response that opens a peer
- * connection.  The header values in `at` point to the buffers `process` and `attestation`. */
-struct process_headers {
-    struct http_header at[2];
-    size_t n;
-    char process[2 * sizeof(uint64_t) + 1], attestation[ATTESTATION_TEXT_SIZE];
-};
-void endpoint_describe_process(const struct endpoint *endpoint, struct process_headers *out);
 
 /* Accepts the peer's HTTP upgrade request, and replies with status 101.  The reply's body is an
  * envelope.  Returns the upgraded connection, or NULL if the peer has already closed it. */

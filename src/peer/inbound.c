@@ -23,11 +23,8 @@
 #include <base/panic.h>
 #include <base/slice.h>
 #include <dial/http_client.h>
-#include <peer/attestation.h>
 #include <peer/greeting.h>
-#include <peer/incumbent.h>
 #include <peer/outbound_link.h>
-#include <peer/own_attestation.h>
 #include <peer/peer.h>
 #include <peer/refusal.h>
 #include <raft/raft.h>
@@ -98,13 +95,11 @@ static void reply_error(struct http_request *request, int status, const char *co
     http_reply(request, status, json, &allow, status == 405 ? 1 : 0, slice_of(body, size));
 }
 
-/* `header` may be NULL. */
-static void reply_refusal(struct http_request *request, const struct refusal *refusal,
-                          const struct http_header *header)
+static void reply_refusal(struct http_request *request, const struct refusal *refusal)
 {
     struct json body;
     refusal_encode(refusal, &body);
-    http_reply(request, 409, json, header, header != NULL ? 1 : 0, json_slice(&body));
+    http_reply(request, 409, json, NULL, 0, json_slice(&body));
     json_fini(&body);
 }
 
@@ -207,62 +202,12 @@ static void report_progress(struct stream *stream)
     stream->pinged = false;
 }
 
-/* Returns the peer's incumbent if `stream` comes from it, and NULL otherwise. */
-static struct incumbent *incumbent_of(const struct stream *stream)
-{
-    struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
-    if (peer == NULL || stream->sender.process == 0 ||
-        stream->sender.process != peer->address.incumbent.process)
-        return NULL;
-    return &peer->address.incumbent;
-}
-
 /* Returns true if the process that sends on `stream` has been replaced by another process with the
- * same member id. */
-static bool is_evicted(const struct stream *stream)
+ * same member id.  Tools and tests name no process, and are never replaced. */
+static bool is_replaced(const struct stream *stream, const struct peer_links *peer)
 {
-    const struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
-    return peer != NULL && incumbent_excludes(&peer->address.incumbent, stream->sender.process);
-}
-
-/* Records when data last arrived from the incumbent.
- *
- * This node may be waiting for the incumbent to answer a challenge, a request to prove that it is
- * alive.  Ordinary data is no such proof, because a proxy may deliver it late.  A broken connection
- * can lose the challenge or its answer, so repeat the challenge at each ping from the incumbent. */
-static void note_input(struct stream *stream)
-{
-    struct incumbent *incumbent = incumbent_of(stream);
-    if (incumbent == NULL)
-        return;
-    incumbent->heard_ms = clock_monotonic_ms();
-    if (stream->pinged && incumbent->challenged_ms != 0) {
-        incumbent->must_challenge = true;
-        endpoint_wake(stream->endpoint);
-    }
-}
-
-/* Passes a received batch of messages to the node, and releases the reference to `body`.  Returns
- * false if the node no longer accepts the sender.
- *
- * A body of exactly ATTESTATION_SIZE bytes is not a batch, but an *attestation*.  This node asks
- * the sender for an attestation when a second process appears with the sender's id
- * (incumbent.h). */
-static bool take_body(struct stream *stream, struct blob *body)
-{
-    _Static_assert((int)ATTESTATION_SIZE < (int)ENVELOPE_SIZE,
-                   "an attestation is recognized by its size");
-    raft_id from;
-    struct refusal refusal;
-    if (body->size != ATTESTATION_SIZE)
-        return body_deliver(stream->endpoint, body, &stream->sender, &from, &refusal) ==
-               VERDICT_ACCEPTED;
-    struct incumbent *incumbent = incumbent_of(stream);
-    struct attestation attestation = attestation_decode(body->data);
-    blob_unref(body);
-    if (incumbent != NULL)
-        incumbent_on_answer(incumbent, &attestation);
-    return true;
+    return peer != NULL && stream->sender.process != 0 &&
+           stream->sender.process != peer->address.process;
 }
 
 /* Handles the data that has arrived on a connection.  Returns false if the connection must be
@@ -271,21 +216,21 @@ static bool on_input(void *arg, struct evbuffer *input)
 {
     struct stream *stream = arg;
     bool invalid = false;
-    if (is_evicted(stream))
+    raft_id from;
+    struct refusal refusal;
+    if (is_replaced(stream, peer_table_find(stream->peers, stream->sender.expected)))
         return false;
-    for (;;) {
-        struct blob *body = next_body(stream, input, &invalid);
-        if (body == NULL)
-            break;
-        if (!take_body(stream, body))
+    for (struct blob *body; (body = next_body(stream, input, &invalid)) != NULL;)
+        if (body_deliver(stream->endpoint, body, &stream->sender, &from, &refusal) !=
+            VERDICT_ACCEPTED)
             return false;
-    }
     if (invalid)
         return false;
-    note_input(stream);
     report_progress(stream);
     stream->buffered_bytes = evbuffer_get_length(input);
     struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
+    if (peer != NULL && stream->sender.process != 0)
+        peer->address.heard_ms = clock_monotonic_ms();
     if (peer != NULL && stream->buffered_bytes > 0)
         peer->partial_read_ms = clock_monotonic_ms();
     return true;
@@ -304,10 +249,11 @@ static bool has_stream(const struct endpoint *endpoint, const struct sender *sen
 static void on_close(void *arg)
 {
     struct stream *stream = arg;
-    struct incumbent *incumbent = incumbent_of(stream);
+    struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
     TAILQ_REMOVE(&stream->endpoint->streams, stream, link);
-    if (incumbent != NULL && !has_stream(stream->endpoint, &stream->sender))
-        incumbent->heard_ms = 0;
+    if (peer != NULL && peer->address.process == stream->sender.process &&
+        !has_stream(stream->endpoint, &stream->sender))
+        peer->address.heard_ms = 0;
     free(stream);
 }
 
@@ -374,48 +320,12 @@ static struct stream *add_stream(struct endpoint *endpoint, const struct peer_ta
     stream->lane = lane;
     stream->answered_ms = clock_monotonic_ms();
     TAILQ_INSERT_TAIL(&endpoint->streams, stream, link);
-    note_input(stream);
+    struct peer_links *peer = peer_table_find(peers, sender->expected);
+    if (peer != NULL && sender->process != 0) {
+        peer->address.process = sender->process;
+        peer->address.heard_ms = stream->answered_ms;
+    }
     return stream;
-}
-
-/* ---- Accepting only one process for each peer (incumbent.h) */
-
-static void send_challenge(struct endpoint *endpoint, const struct incumbent *incumbent)
-{
-    unsigned char bytes[CHALLENGE_ANSWER_SIZE] = { ANSWER_CHALLENGE };
-    struct stream *stream;
-    attestation_encode(&incumbent->challenge, bytes + 1);
-    TAILQ_FOREACH (stream, &endpoint->streams, link)
-        if (incumbent_of(stream) == incumbent)
-            answer(stream, bytes, sizeof bytes);
-}
-
-/* Call this when a new process has taken over the member id of `peer`.  Closes all incoming and
- * outgoing connections with the old process. */
-static void evict_predecessor(struct endpoint *endpoint, struct peer_links *peer)
-{
-    struct stream *stream, *next;
-    TAILQ_FOREACH_SAFE (stream, &endpoint->streams, link, next)
-        if (stream->sender.expected == peer->address.id && is_evicted(stream))
-            close_stream(stream);
-    for (int lane = 0; lane < LANES; lane++) {
-        struct link *link = &peer->links[lane];
-        if (link->bev != NULL && incumbent_excludes(&peer->address.incumbent, link->process))
-            link_reset(link);
-    }
-}
-
-void inbound_enforce_incumbents(struct endpoint *endpoint, struct peer_table *peers)
-{
-    for (uint32_t i = 0; i < peers->n; i++) {
-        struct incumbent *incumbent = &peers->at[i]->address.incumbent;
-        if (incumbent->must_evict)
-            evict_predecessor(endpoint, peers->at[i]);
-        if (incumbent->must_challenge)
-            send_challenge(endpoint, incumbent);
-        incumbent->must_evict = false;
-        incumbent->must_challenge = false;
-    }
 }
 
 /* ---- Calling back: connections that the receiver of the messages opens (inbound.h) */
@@ -430,7 +340,7 @@ static void request_call_back(struct endpoint *endpoint, const struct peer_links
 {
     struct stream *stream;
     TAILQ_FOREACH (stream, &endpoint->streams, link) {
-        if (stream->sender.expected != peer->address.id || is_evicted(stream))
+        if (stream->sender.expected != peer->address.id || is_replaced(stream, peer))
             continue;
         bool has_current_address = strcmp(stream->sender.raft_addr, peer->address.text) == 0;
         bool is_active =
@@ -478,12 +388,18 @@ static void on_reverse_connection_event(struct bufferevent *bev, short what, voi
 }
 
 /* Starts receiving the peer's messages on a connection that this node opened at the peer's request.
- * Takes ownership of `bev`. */
-static void adopt_connection(const struct peer_call *call, struct bufferevent *bev,
-                             uint64_t process)
+ * Takes over the connection of `response`. */
+static void adopt_connection(const struct peer_call *call,
+                             const struct http_client_response *response)
 {
     struct endpoint *endpoint = call->link->endpoint;
-    struct sender sender = { .expected = call->link->to->id, .process = process };
+    struct bufferevent *bev = response->connection;
+    struct sender sender = { .expected = call->link->to->id };
+    sender.process = greeting_process(endpoint, sender.expected, response);
+    if (link_has_other_process(call->link, sender.process)) {
+        bufferevent_free(bev);
+        return;
+    }
     struct stream *stream = add_stream(endpoint, call->peers, &sender, call->link->lane);
     /* Use `response_timeout_ms` as the read timeout.  A live peer sends several pings in that time,
      * so the timeout fires only if the peer is gone. */
@@ -529,59 +445,33 @@ static bool check_certificate(struct endpoint *endpoint, const struct peer_links
     return false;
 }
 
-static void refuse_copy(struct endpoint *endpoint, const struct peer_links *peer,
-                        struct http_request *request, const struct sender *sender)
+/* Returns true unless another process of the sender is connected and alive.  Otherwise replies with
+ * a refusal. */
+static bool check_process(struct endpoint *endpoint, const struct peer_links *peer,
+                          struct http_request *request, const struct sender *sender)
 {
     struct refusal refusal;
-    char attestation[ATTESTATION_TEXT_SIZE];
+    if (!link_has_other_process(&peer->links[LANE_CONTROL], sender->process))
+        return true;
     refusal_set(&refusal, REFUSED_DUPLICATE,
-                "another process runs as the member at %s, with a copy of the same data directory",
+                "another process is connected as this member, from %s; if one of the two runs on a "
+                "copy of the other's data directory, stop it",
                 peer->address.text);
     if (log_due(&endpoint->refusal_logged_ms))
-        log_recurring(
-            LOG_LEVEL_WARN,
-            "two processes run with copies of one data directory, and only one is accepted",
-            "peer=%016" PRIx64 " accepted=%s refused=%s", peer->address.id, peer->address.text,
-            sender->raft_addr);
-    attestation_format(&peer->address.incumbent.answer, attestation);
-    reply_refusal(request, &refusal, &(struct http_header){ RIVAL_HEADER, attestation });
-}
-
-/* Returns true if the sender may connect.  If another process with the sender's member id is still
- * connected, replies with an error and returns false. */
-static bool check_incumbent(struct endpoint *endpoint, struct peer_links *peer,
-                            struct http_request *request, const struct sender *sender,
-                            const struct applicant *applicant)
-{
-    enum admission_verdict verdict =
-        incumbent_judge(&peer->address.incumbent, applicant, clock_monotonic_ms(),
-                        endpoint->config.response_timeout_ms);
-    if (verdict == APPLICANT_ADMITTED)
-        return true;
-    if (verdict == APPLICANT_REFUSED)
-        refuse_copy(endpoint, peer, request, sender);
-    else
-        reply_error(request, 503, refusal_kind_name(REFUSED_CONTESTED),
-                    "another process of the sender may still be connected");
-    endpoint_wake(endpoint);
+        log_recurring(LOG_LEVEL_WARN, "two processes run as one member, and only one is accepted",
+                      "peer=%016" PRIx64 " accepted=%s refused=%s", peer->address.id,
+                      peer->address.text, sender->raft_addr);
+    reply_refusal(request, &refusal);
     return false;
 }
 
-static struct attestation attestation_in(const struct http_request *request, const char *header)
-{
-    const char *text = http_request_header(request, header);
-    return attestation_parse(slice_text(text != NULL ? text : ""));
-}
-
-/* Checks the sender's certificate, and that no other process with the sender's id is connected.
- * Describes the sending process in `applicant`.  If a check fails, replies with an error and
- * returns false.
+/* Checks the sender's certificate and process.  If a check fails, replies with an error and returns
+ * false.
  *
  * Call this before body_deliver, which gives the sender's advertised Raft address to the node.  The
  * node may then store that address without further checks. */
 static bool check_sender(struct endpoint *endpoint, const struct peer_table *peers,
-                         struct http_request *request, const struct sender *sender,
-                         struct applicant *applicant)
+                         struct http_request *request, const struct sender *sender)
 {
     struct envelope envelope;
     const char *error;
@@ -589,16 +479,11 @@ static bool check_sender(struct endpoint *endpoint, const struct peer_table *pee
         /* Let a malformed envelope pass.  body_deliver refuses it later, and gives the reason. */
         return true;
     }
-    struct peer_links *peer = peer_table_find(peers, envelope.from);
+    const struct peer_links *peer = peer_table_find(peers, envelope.from);
     if (!check_certificate(endpoint, peer, request, sender))
         return false;
-    struct attestation rival = attestation_in(request, RIVAL_HEADER);
-    own_attestation_on_rival(&endpoint->own, &endpoint->events, envelope.from, &rival);
-    *applicant = (struct applicant){ .process = sender->process,
-                                     .incarnation = raft_incarnation_of(envelope.incarnation),
-                                     .attestation = attestation_in(request, ATTESTATION_HEADER) };
     return peer == NULL || envelope.cluster != endpoint->config.cluster ||
-           check_incumbent(endpoint, peer, request, sender, applicant);
+           check_process(endpoint, peer, request, sender);
 }
 
 static enum lane lane_of(const struct http_request *request)
@@ -620,40 +505,32 @@ static void open_stream(struct endpoint *endpoint, const struct peer_table *peer
     stream->bev = http_tunnel_connection(stream->tunnel);
 }
 
-static void accept_call(struct peer_links *peer, struct http_request *request,
-                        const struct sender *sender, const char *text)
+static void accept_call(struct peer_links *peer, struct http_request *request, const char *text)
 {
     struct link *link = &peer->links[lane_of(request)];
     uint64_t nonce;
     if (link->nonce != 0 && text_read_id(slice_text(text), &nonce) && nonce == link->nonce)
-        link_adopt(link, request, sender->process);
+        link_adopt(link, request);
     else
         reply_error(request, 403, "forbidden", "this node does not expect a call with this nonce");
 }
 
 static void accept_body(struct endpoint *endpoint, const struct peer_table *peers,
-                        struct http_request *request, const struct sender *sender,
-                        const struct applicant *applicant)
+                        struct http_request *request, const struct sender *sender)
 {
     struct peer_links *peer = peer_table_find(peers, sender->expected);
     const char *upgrade = http_request_header(request, "Upgrade");
     const char *nonce = http_request_header(request, NONCE_HEADER);
     unsigned char envelope[ENVELOPE_SIZE];
-    incumbent_accept(&peer->address.incumbent, applicant);
-    /* If the peer's new process has just replaced an earlier one, the earlier process's connections
-     * must be closed.  endpoint_wake schedules that for the end of this event loop iteration. */
-    endpoint_wake(endpoint);
     for (int i = 0; i < LANES && nonce == NULL; i++)
         link_end_backoff(&peer->links[i]);
     http_request_trust(request);
     if (upgrade == NULL || strcasecmp(upgrade, STREAM_PROTOCOL) != 0) {
-        struct process_headers headers;
-        endpoint_describe_process(endpoint, &headers);
+        const struct http_header process = { PROCESS_HEADER, endpoint->process };
         body_envelope(endpoint, peer->address.id, 0, envelope);
-        http_reply(request, 200, octets, headers.at, headers.n,
-                   slice_of(envelope, sizeof envelope));
+        http_reply(request, 200, octets, &process, 1, slice_of(envelope, sizeof envelope));
     } else if (nonce != NULL) {
-        accept_call(peer, request, sender, nonce);
+        accept_call(peer, request, nonce);
     } else {
         test_links_if_replaced(endpoint, peer, lane_of(request));
         open_stream(endpoint, peers, request, sender);
@@ -672,15 +549,14 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
     struct sender sender = { .process = process != NULL ? strtoull(process, NULL, 16) : 0 };
     if (raft_addr != NULL && address_valid(slice_text(raft_addr)))
         snprintf(sender.raft_addr, sizeof sender.raft_addr, "%s", raft_addr);
-    struct applicant applicant = { 0 };
-    if (!check_sender(endpoint, peers, request, &sender, &applicant))
+    if (!check_sender(endpoint, peers, request, &sender))
         return;
     struct blob *body = blob_copy(http_request_body(request));
     enum verdict verdict = body_deliver(endpoint, body, &sender, &from, &refusal);
     /* All later messages on this connection must come from the same node. */
     sender.expected = from;
     if (verdict == VERDICT_REFUSED)
-        reply_refusal(request, &refusal, NULL);
+        reply_refusal(request, &refusal);
     else if (verdict == VERDICT_RETRY_LATER)
         reply_error(request, 503, "later", "this node is not ready yet");
     /* Even an accepted sender must try again later if this node has no address for it yet, because
@@ -688,7 +564,7 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
     else if (peer_table_find(peers, from) == NULL)
         reply_error(request, 503, "later", "this node does not know the sender yet");
     else
-        accept_body(endpoint, peers, request, &sender, &applicant);
+        accept_body(endpoint, peers, request, &sender);
 }
 
 /* ---- Asking a peer to connect to this node, and connecting when a peer asks.  A peer repeats its
@@ -711,7 +587,7 @@ static void on_response(void *arg, const struct http_client_response *response)
     struct peer_call *call = arg;
     call->greeting = NULL;
     if (response->status == 101)
-        adopt_connection(call, response->connection, greeting_process(response));
+        adopt_connection(call, response);
     else if (link_next_key(call->link, response, &call->key))
         call->greeting = link_greet(call->link, call->key, call->nonce, on_response, call);
 }

@@ -14,11 +14,6 @@ bool inbound_is_for_peers(const struct http_request *request);
  * request asks for an upgrade, the connection stays open for the peer's messages. */
 void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
                      struct http_request *request);
-/* This node talks to only one process for each peer id, called the incumbent.  This function
- * carries out what incumbent.c has decided after a second process connected with the same id:
- *   - If the second process has taken over, closes the connections of the first.
- *   - If the first process must prove that it is still running, sends it a challenge. */
-void inbound_enforce_incumbents(struct endpoint *endpoint, struct peer_table *peers);
 void inbound_close_all(struct endpoint *endpoint);
 /* Replies with status 404, for a path that this node does not serve on its raft port. */
 void inbound_refuse(struct http_request *request);

@@ -24,9 +24,7 @@
 #include <base/os/random.h>
 #include <base/panic.h>
 #include <base/slice.h>
-#include <peer/attestation.h>
 #include <peer/greeting.h>
-#include <peer/own_attestation.h>
 #include <peer/refusal.h>
 #include <tls/tls.h>
 #include <wire/frame/envelope.h>
@@ -318,31 +316,6 @@ static void on_written(struct bufferevent *bev, void *arg)
 
 /* ---- Reading the peer's answers */
 
-/* Handles the peer's report that a second process is running with this node's member id.
- * `challenge` describes that process, and may include its signed Raft state (its attestation,
- * attestation.h). If the attestation outranks this process's state, this process must stop
- * (own_attestation_on_rival).  Replies with this process's own attestation, which the peer relays
- * to the second process.
- *
- * Sends nothing if the output buffer is full, so that a peer that never reads cannot make the
- * buffer grow. */
-static void answer_challenge(struct link *link, const struct attestation *challenge)
-{
-    struct endpoint *endpoint = link->endpoint;
-    struct evbuffer *out = bufferevent_get_output(link->bev);
-    struct attestation attestation;
-    own_attestation_on_rival(&endpoint->own, &endpoint->events, link->to->id, challenge);
-    if (link->state != LINK_OPEN || evbuffer_get_length(out) >= UNWRITTEN_MAX ||
-        !own_attestation_against(&endpoint->own, &endpoint->events, challenge->process,
-                                 &attestation))
-        return;
-    unsigned char body[LENGTH_PREFIX_SIZE + ATTESTATION_SIZE];
-    little_endian_put(body, ATTESTATION_SIZE, LENGTH_PREFIX_SIZE);
-    attestation_encode(&attestation, body + LENGTH_PREFIX_SIZE);
-    require_memory(evbuffer_add(out, body, sizeof body) == 0);
-    http_write_now(link->bev);
-}
-
 static bool is_call_request(unsigned char type)
 {
     return type >= ANSWER_CALL && type < ANSWER_CALL + LANES;
@@ -352,8 +325,6 @@ static bool is_call_request(unsigned char type)
  * the one that begins with the byte `type`, including that byte. */
 static size_t answer_size(unsigned char type)
 {
-    if (type == ANSWER_CHALLENGE)
-        return CHALLENGE_ANSWER_SIZE;
     return is_call_request(type) ? NONCE_ANSWER_SIZE : 1;
 }
 
@@ -364,7 +335,6 @@ static bool read_answers(void *arg, struct evbuffer *in)
     struct link *link = arg;
     size_t at = 0, size = evbuffer_get_length(in);
     const unsigned char *bytes = evbuffer_pullup(in, -1);
-    struct attestation challenge = { 0 };
     require_memory(bytes != NULL || size == 0);
     for (; at < size && answer_size(bytes[at]) <= size - at; at += answer_size(bytes[at])) {
         unsigned char type = bytes[at];
@@ -374,8 +344,6 @@ static bool read_answers(void *arg, struct evbuffer *in)
         } else if (type == ANSWER_PADDING && link->padding_in_flight) {
             link->padding_in_flight = false;
             path_on_padding_confirmed(&link->to->path);
-        } else if (type == ANSWER_CHALLENGE) {
-            challenge = attestation_decode(content);
         } else if (is_call_request(type)) {
             link->to->call_nonces[type - ANSWER_CALL] =
                 little_endian_get(content, sizeof(uint64_t));
@@ -386,11 +354,6 @@ static bool read_answers(void *arg, struct evbuffer *in)
     link->pings = 0;
     if (link->state == LINK_RENEWING)
         enter(link, LINK_RENEWING, link->endpoint->config.response_timeout_ms);
-    /* A challenge asks this process for a signed proof that it is alive (incumbent.h).  If several
-     * have arrived, answer only the newest, because the others are obsolete and signing takes
-     * time. */
-    if (challenge.process != 0)
-        answer_challenge(link, &challenge);
     return true;
 }
 
@@ -476,20 +439,22 @@ static void on_refused(struct link *link, const struct blob *body)
     events->on_refused(events->arg, link->to->id, &refusal);
 }
 
-/* Returns true if this node may talk to `applicant`, the process that has answered at the peer's
- * address.
- *
- * Returns false if another process, P, has the peer's member id and is still sending to this node
- * (incumbent.h).  This node needs a connection for its own messages to P, but the address now leads
- * to the applicant.  So it asks P, over P's existing connection, to open one. */
-static bool may_talk_to(struct link *link, const struct applicant *applicant)
+bool link_has_other_process(const struct link *link, uint64_t process)
 {
-    if (incumbent_judge(&link->to->incumbent, applicant, clock_monotonic_ms(),
-                        link->endpoint->config.response_timeout_ms) == APPLICANT_ADMITTED)
-        return true;
+    const struct address *peer = link->to;
+    return process != 0 && process != peer->process && peer->heard_ms != 0 &&
+           clock_monotonic_ms() < peer->heard_ms + link->endpoint->config.response_timeout_ms;
+}
+
+/* Returns true if the peer's address leads to a second process of the peer.  The first one can
+ * then be reached only by asking it to call back. */
+static bool has_reached_duplicate(struct link *link, const struct http_client_response *response)
+{
+    if (!link_has_other_process(link, greeting_process(link->endpoint, link->to->id, response)))
+        return false;
     note_failure(link->to, "response", "another process of this member is still connected");
     request_call_back(link);
-    return false;
+    return true;
 }
 
 /* Takes over the connection from the HTTP client, after the peer has replied with status 101.  Then
@@ -505,8 +470,7 @@ static bool upgrade(struct link *link, const struct http_client_response *respon
     bufferevent_set_max_single_write(link->bev, IO_SIZE);
     bufferevent_setcb(link->bev, on_read, on_written, on_event, link);
     bufferevent_disable(link->bev, EV_WRITE);
-    struct applicant applicant = greeting_applicant(link->endpoint, link->to->id, response);
-    if (!may_talk_to(link, &applicant))
+    if (has_reached_duplicate(link, response))
         return false;
     enum verdict verdict =
         body_deliver(link->endpoint, blob_ref(response->body), &sender, &from, &refusal);
@@ -514,8 +478,6 @@ static bool upgrade(struct link *link, const struct http_client_response *respon
         note_refusal(link->to, "rejected", &refusal);
         return false;
     }
-    link->process = applicant.process;
-    incumbent_accept(&link->to->incumbent, &applicant);
     return true;
 }
 
@@ -587,8 +549,6 @@ static void on_rejected(struct link *link, const struct http_client_response *re
     struct address *peer = link->to;
     char why[64];
     if (response->status == 409) {
-        struct attestation rival = greeting_rival(response);
-        own_attestation_on_rival(&link->endpoint->own, &link->endpoint->events, peer->id, &rival);
         on_refused(link, response->body);
     } else if (response->status == 403 && link->endpoint->config.tls != NULL) {
         note_failure(peer, "tls", "this node's certificate does not name its raft address");
@@ -615,9 +575,6 @@ static void on_response(void *arg, const struct http_client_response *response)
 {
     struct link *link = arg;
     link->greeting = NULL;
-    link->to->first_attempt_done = true;
-    link->to->reports_duplicate =
-        response->failure == HTTP_CLIENT_OK && greeting_is_contested(response);
     if (response->failure != HTTP_CLIENT_OK) {
         on_no_response(link, response);
         return;
@@ -661,7 +618,7 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
     char headers[GREETING_HEADERS_MAX];
     unsigned char envelope[ENVELOPE_SIZE];
     body_envelope(endpoint, link->to->id, 0, envelope);
-    greeting_write_headers(endpoint, upgrade, &link->to->incumbent.answer, headers);
+    greeting_write_headers(endpoint, upgrade, headers);
     struct http_client_request request = request_on(link);
     request.key = key;
     request.path = link->lane == LANE_CONTROL ? "/raft/control" : "/raft/bulk";
@@ -716,7 +673,7 @@ uint64_t link_nonce(struct link *link)
     return link->nonce;
 }
 
-void link_adopt(struct link *link, struct http_request *request, uint64_t process)
+void link_adopt(struct link *link, struct http_request *request)
 {
     struct http_tunnel_events events = { read_answers, on_tunnel_closed, link, on_written };
     disconnect(link);
@@ -725,7 +682,6 @@ void link_adopt(struct link *link, struct http_request *request, uint64_t proces
         return;
     link->bev = http_tunnel_connection(link->tunnel);
     link->tls_generation = endpoint_tls_generation(link->endpoint);
-    link->process = process;
     link->cannot_dial = true;
     link->full_segments = false;
     note_reachable(link);
@@ -743,12 +699,8 @@ static void on_probed(void *arg, const struct http_client_response *response)
         note_failure(link->to, steps[response->failure], response->why);
     } else if (!greeting_is_answered_by_node(response)) {
         note_other_server(link, response, note_failure);
-    } else {
-        struct applicant applicant = greeting_applicant(link->endpoint, link->to->id, response);
-        /* The probe has failed if it reached a duplicate: a second process with the peer's id. */
-        bool has_reached_duplicate = !may_talk_to(link, &applicant);
-        if (!has_reached_duplicate)
-            link->cannot_dial = false;
+    } else if (!has_reached_duplicate(link, response)) {
+        link->cannot_dial = false;
     }
 }
 
@@ -819,16 +771,10 @@ void link_flush(struct link *link)
 {
     if (!link->endpoint->started)
         return;
-    /* If the peer reports a second process with this node's id, reconnect even with nothing to
-     * send.  The connection handshake is how this process learns whether it must stop
-     * (attestation.h). */
-    bool must_resolve_duplicate = link->lane == LANE_CONTROL && link->to->reports_duplicate;
-    if (link->state == LINK_CLOSED &&
-        (link->queue.n > 0 || needs_padding_test(link) || must_resolve_duplicate)) {
+    if (link->state == LINK_CLOSED && (link->queue.n > 0 || needs_padding_test(link)))
         connect_link(link);
-    } else if (link->state == LINK_OPEN && link->queue.n > 0 && link->endpoint->own.may_send) {
+    else if (link->state == LINK_OPEN && link->queue.n > 0)
         send_queued(link);
-    }
 }
 
 uint64_t link_backlog(const struct link *link)

@@ -17,7 +17,6 @@
 #include <http/http.h>
 #include <peer/frame_body.h>
 #include <peer/frame_queue.h>
-#include <peer/incumbent.h>
 #include <peer/path_check.h>
 #include <peer/peer.h>
 #include <raft/raft.h>
@@ -48,7 +47,6 @@ struct link {
     /* If the peer opened the connection, this tunnel owns `bev`.  If this node opened the
      * connection, `tunnel` is NULL. */
     struct http_tunnel *tunnel;
-    uint64_t process; /* The random id of the peer's process at the other end of `bev`. */
     /* The pending HTTP request that tests whether this node can connect to the peer again.  Such
      * probes are sent only while the link has to use a connection that the peer opened. */
     struct http_client *probe;
@@ -105,12 +103,9 @@ struct address {
     bool reachable; /* True if the last log line about this peer said that it is reachable. */
     char logged_why[sizeof((struct link_failure *)0)->why];
     uint64_t unreachable_logged_ms, refused_logged_ms;
-    struct incumbent incumbent;
-    /* True once an attempt to connect to the peer has finished, with or without a response. */
-    bool first_attempt_done;
-    /* True if the peer said in its last response that it is connected to a duplicate of this node:
-     * another process that uses the same member id. */
-    bool reports_duplicate;
+    /* The random id of the peer's process whose messages this node accepts, and when data last
+     * arrived from it.  The time is 0 while that process has no connection to this node. */
+    uint64_t process, heard_ms;
     /* True if this node cannot connect, and should ask the peer to open the connection ("call
      * back").  call_back_run clears the flag, and sends the request over an existing connection on
      * which the peer sends to this node. */
@@ -119,6 +114,11 @@ struct address {
      * request is pending. */
     uint64_t call_nonces[LANES];
 };
+
+/* Returns true if a process of the peer other than `process` is connected and alive.  This node
+ * must then not talk to `process`: if both counted as the member, two majorities could form.  A
+ * connected process sends pings, so one that has died counts as alive for one timeout at most. */
+bool link_has_other_process(const struct link *link, uint64_t process);
 
 void link_init(struct link *link, struct endpoint *endpoint, struct address *to, enum lane lane);
 void link_fini(struct link *link);
@@ -157,8 +157,7 @@ bool link_next_key(const struct link *link, const struct http_client_response *r
  * this node's request, so a replayed request is refused (inbound.h). */
 uint64_t link_nonce(struct link *link);
 /* Accepts the peer's call back, `request`, and makes its connection the one on which `link` sends.
- * The caller must have checked that `request` carries the nonce from link_nonce.  `process` is the
- * random id of the peer's process. */
-void link_adopt(struct link *link, struct http_request *request, uint64_t process);
+ * The caller must have checked that `request` carries the nonce from link_nonce. */
+void link_adopt(struct link *link, struct http_request *request);
 
 #endif

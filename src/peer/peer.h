@@ -91,20 +91,6 @@ enum verdict {
     VERDICT_REFUSED,
 };
 
-/* If two processes run on copies of one data directory, one of them must stop.  This struct has the
- * facts by which they are ranked.  A process that has known a leader since it started wins against
- * one that has not.  Otherwise the higher Raft term wins, and then the higher commit index.
- * src/peer/attestation.h has the details. */
-struct standing {
-    /* The secret stored in the data directory.  A signature with it proves that the signer has a
-     * copy of the directory. */
-    unsigned char key[DIRECTORY_KEY_SIZE];
-    raft_term term;
-    raft_index commit;
-    /* True if the node has known a leader at any time since this process started. */
-    bool has_had_leader;
-};
-
 /* The callbacks from the network to its node.  All of them run on the event loop's thread. */
 struct network_events {
     /* Delivers the encoded `frames` that the peer `envelope->from` has sent.  The network has
@@ -125,14 +111,6 @@ struct network_events {
     /* Reports that `peer` refused this node's connection.  The frames queued
      * for the peer then go to on_unsent. */
     void (*on_refused)(void *arg, raft_id peer, const struct refusal *refusal);
-    /* Fills *out with the facts by which two processes on copies of one data directory are ranked,
-     * and with the directory's secret key, which signs them.  Returns false if the key is not on
-     * disk yet. */
-    bool (*get_standing)(void *arg, struct standing *out);
-    /* Reports that a second process is running on a copy of this node's data directory, and that
-     * only the second process may continue (src/peer/attestation.h).  This node must stop taking
-     * part in the cluster.  `peer` is the member that relayed the second process's message. */
-    void (*on_duplicate_wins)(void *arg, raft_id peer);
     void *arg;
 };
 

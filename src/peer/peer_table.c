@@ -51,7 +51,6 @@ void peer_table_set(struct peer_table *peers, struct endpoint *endpoint, raft_id
     snprintf(peer->address.text, sizeof peer->address.text, "%s", text);
     memcpy(peer->address.host, host, sizeof host);
     peer->address.hint = (struct http_client_hint){ 0 };
-    peer->address.reports_duplicate = false;
     peer->address.failure = (struct link_failure){ 0 };
     for (int i = 0; i < LANES; i++) {
         http_client_cancel(peer->calls[i].greeting);

@@ -9,13 +9,9 @@
 #include <string.h>
 
 static const char *const kind_names[REFUSED_KINDS] = {
-    [REFUSED_OTHER] = "refused",
-    [REFUSED_OUTDATED] = "outdated",
-    [REFUSED_CONTESTED] = "contested",
-    [REFUSED_DUPLICATE] = "duplicate",
-    [REFUSED_REPLACED] = "replaced",
-    [REFUSED_REMOVED] = "removed",
-    [REFUSED_STILL_LISTED] = "still_listed",
+    [REFUSED_OTHER] = "refused",       [REFUSED_OUTDATED] = "outdated",
+    [REFUSED_DUPLICATE] = "duplicate", [REFUSED_REPLACED] = "replaced",
+    [REFUSED_REMOVED] = "removed",     [REFUSED_STILL_LISTED] = "still_listed",
     [REFUSED_MAY_JOIN] = "may_join",
 };
 

@@ -19,8 +19,7 @@ enum { REFUSAL_BODY_MAX = 8 * 1024 };
 enum refusal_kind {
     REFUSED_OTHER,        /* Nothing on which it can act. */
     REFUSED_OUTDATED,     /* Its program does not support the cluster version. */
-    REFUSED_CONTESTED,    /* Another process with its id may still be connected (status 503). */
-    REFUSED_DUPLICATE,    /* Another process runs on a copy of its data directory. */
+    REFUSED_DUPLICATE,    /* Another process with its id is connected. */
     REFUSED_REPLACED,     /* Its data directory is not the one in the configuration. */
     REFUSED_REMOVED,      /* It is no longer a member. */
     REFUSED_STILL_LISTED, /* It is in another cluster, but ours lists it as a member. */

@@ -4,8 +4,6 @@
  * this node's messages (outbound_link.c).  Sending only queues a message.  on_iteration_end flushes
  * all queues at the end of the event loop's iteration, so that the messages of one iteration share
  * one write. */
-#include <peer/transport.h>
-
 #include <base/blob.h>
 #include <base/err.h>
 #include <base/error_text.h>
@@ -13,16 +11,16 @@
 #include <base/log.h>
 #include <base/os/clock.h>
 #include <base/os/memory_limit.h>
+#include <base/os/random.h>
 #include <base/panic.h>
 #include <http/http.h>
 #include <peer/frame_body.h>
 #include <peer/inbound.h>
 #include <peer/outbound_link.h>
-#include <peer/own_attestation.h>
 #include <peer/path_check.h>
 #include <peer/peer.h>
 #include <peer/peer_table.h>
-#include <peer/start_hold.h>
+#include <peer/transport.h>
 #include <raft/raft.h>
 #include <wire/frame/envelope.h>
 
@@ -58,8 +56,6 @@ static void on_iteration_end(evutil_socket_t fd, short what, void *arg)
     const struct network_events *events = &transport->endpoint.events;
     (void)fd, (void)what;
     peer_table_free_gone(&transport->peers);
-    inbound_enforce_incumbents(&transport->endpoint, &transport->peers);
-    start_hold_check(&transport->endpoint, &transport->peers);
     for (uint32_t i = 0; i < transport->peers.n; i++) {
         for (int lane = 0; lane < LANES; lane++) {
             struct link *link = &transport->peers.at[i]->links[lane];
@@ -166,7 +162,9 @@ enum err transport_new(struct event_base *base, const struct transport_config *c
         .tls = config->tls,
     };
     struct endpoint *endpoint = &transport->endpoint;
-    own_attestation_init(&endpoint->own);
+    uint64_t process;
+    random_bytes(&process, sizeof process);
+    snprintf(endpoint->process, sizeof endpoint->process, "%016" PRIx64, process | 1);
     transport->network.ops = &ops;
     endpoint->config = *config;
     endpoint->base = base;
@@ -198,7 +196,6 @@ void transport_start(struct transport *transport, const struct network_events *e
     ASSERT(!transport->endpoint.started);
     transport->endpoint.events = *events;
     transport->endpoint.started = true;
-    transport->endpoint.started_ms = clock_monotonic_ms();
     http_server_resume(transport->server);
     endpoint_wake(&transport->endpoint);
 }

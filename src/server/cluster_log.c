@@ -130,29 +130,12 @@ static void on_refused(void *arg, raft_id peer, const struct refusal *refusal)
     log->node_events.on_refused(log->node_events.arg, peer, refusal);
 }
 
-static bool get_standing(void *arg, struct standing *out)
-{
-    struct cluster_log *log = arg;
-    return node_exists(log) && log->node_events.get_standing(log->node_events.arg, out);
-}
-
-static void on_duplicate_wins(void *arg, raft_id peer)
-{
-    struct cluster_log *log = arg;
-    log->process->refused_by = peer;
-    if (node_exists(log))
-        log->node_events.on_duplicate_wins(log->node_events.arg, peer);
-}
-
 struct network_events cluster_log_events(struct cluster_log *log)
 {
-
     return (struct network_events){ .on_body = on_body,
                                     .on_unreachable = on_unreachable,
                                     .on_unsent = on_unsent,
                                     .on_refused = on_refused,
-                                    .get_standing = get_standing,
-                                    .on_duplicate_wins = on_duplicate_wins,
                                     .arg = log };
 }
 

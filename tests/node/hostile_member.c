@@ -158,12 +158,6 @@ static struct event *add_timer(struct program *p, event_callback_fn fn, short fl
     return event;
 }
 
-static bool has_no_standing(void *arg, struct standing *out)
-{
-    (void)arg, (void)out;
-    return false;
-}
-
 int main(int argc, char **argv)
 {
     static struct program p;
@@ -188,11 +182,9 @@ int main(int argc, char **argv)
     add_peers(&p, &own, strtoull(argv[3], NULL, 10));
     p.hostile.lies = lies;
     p.frames_left = strtoull(argv[2], NULL, 10);
-    struct network_events events = { .on_body = on_body,
-                                     .on_unreachable = on_unreachable,
-                                     .on_refused = on_refused,
-                                     .get_standing = has_no_standing,
-                                     .arg = &p };
+    struct network_events events = {
+        .on_body = on_body, .on_unreachable = on_unreachable, .on_refused = on_refused, .arg = &p
+    };
     transport_start(transport, &events);
     struct event *tick = add_timer(&p, on_tick, EV_PERSIST, TICK_US);
     event_base_dispatch(p.base);

@@ -110,20 +110,6 @@ static void on_refused(void *arg, raft_id peer, const struct refusal *refusal)
     node->refusal = *refusal;
 }
 
-static bool get_standing(void *arg, struct standing *out)
-{
-    const struct node *node = arg;
-    *out = node->standing;
-    return node->outranked == 0; /* a real node has exited by then, and signs nothing */
-}
-
-static void on_duplicate_wins(void *arg, raft_id peer)
-{
-    struct node *node = arg;
-    (void)peer;
-    node->outranked++;
-}
-
 void node_open(struct node *node, uint16_t port)
 {
     struct transport_config config = {
@@ -144,8 +130,7 @@ void node_open(struct node *node, uint16_t port)
 
 void node_start(struct node *node)
 {
-    struct network_events events = { on_body,      on_unreachable,    on_unsent, on_refused,
-                                     get_standing, on_duplicate_wins, node };
+    struct network_events events = { on_body, on_unreachable, on_unsent, on_refused, node };
     transport_start(node->transport, &events);
 }
 

@@ -31,8 +31,6 @@ struct node {
     char trail[TRAIL_MAX + 1]; /* the last character of each text */
     uint32_t unreachable[LANES], refused, unsent;
     struct refusal refusal;
-    struct standing standing;
-    uint32_t outranked; /* how often a copy has proven that it ranks higher */
     enum verdict verdict;
     bool late;        /* answer from a timer, not from on_body */
     raft_id notifies; /* from within on_body, whatever its verdict: "note" to this one, at once */

@@ -1,16 +1,14 @@
 #!/usr/bin/env python3
-"""A second process starts on a copy of a member's data directory, as on a cloned machine.  Exactly one of the two
-continues, and the two never both count."""
+"""A second process starts on a copy of a member's data directory, as on a cloned machine.  The members refuse
+it while they are connected to the first one."""
 
 import os
 import shutil
 import unittest
 
-from support.cluster import HANG_S, PATIENT, Cluster, Node, ask, main, wait_for
+from support.cluster import PATIENT, Cluster, Node, ask, main, wait_for
 from support.disk_faults import block
-from support.members import Joiner, lead, settle
-
-REFUSED = 77
+from support.members import lead, settle
 
 
 class Copies(unittest.TestCase):
@@ -31,16 +29,26 @@ class Copies(unittest.TestCase):
 
         return start
 
-    def expect_stop(self, node):
-        self.assertEqual(node.process.wait(HANG_S), REFUSED, node.log())
-        self.assertIn(f"another process runs as the member {node.name}", node.log().splitlines()[-1])
+    def expect_refusal(self, node):
+        def refusals():
+            return [link.get("refusal") for link in (node.status() or {}).get("unreachable", ())]
+
+        wait_for("both other members refuse it", lambda: refusals() == ["duplicate"] * 2, every=0.1)
+        self.assertIn("another process is connected as this member", node.log())
         self.assertNotIn("--replace", node.log(), "that would evict the other process")
+        self.assertEqual(node.request("GET", "/readyz").status, 503)
+
+    def wait_connected(self, node, others):
+        for other in others:
+            series = f'holdfast_member_silence_seconds{{member="{node.name}"}} 0.'.encode()
+            wait_for(f"{other.name} hears from it", lambda: series in other.request("GET", "/metrics").body)
+        wait_for("it reaches the others", lambda: not node.status()["unreachable"])
 
     def check_serves(self, node):
         wait_for("it answers", node.status)
         self.assertEqual(ask(node, "PUT", f"/kv/{node.name}", {"value": "written"}).status, 200)
 
-    def test_the_copy_stops_and_the_running_member_continues(self):
+    def test_the_copy_is_refused_while_all_writes_succeed(self):
         for is_behind_nat in False, True:
             cluster = Cluster(3, environment=PATIENT)
             original, *others = cluster.nodes
@@ -52,44 +60,13 @@ class Copies(unittest.TestCase):
                 self.assertEqual(original.stop(), 0)
                 copies = [self.copy_of(original, keeps_address) for keeps_address in (True, False)]
                 self.check_serves(original.start())
+                self.wait_connected(original, others)
                 for start in copies:
-                    self.expect_stop(start())
+                    self.expect_refusal(start())
+                    for node in cluster.nodes:
+                        self.assertEqual(node.put("key", b"value").status, 200)
                 others[1].kill()
                 self.check_serves(original)
-
-    def test_a_copy_forms_no_majority_with_a_member_that_has_lost_the_original(self):
-        with Cluster(3) as cluster:
-            first, original, cut_off = settle(cluster)
-            for node in cluster.nodes:
-                self.assertEqual(node.stop(), 0)
-            start_copy = self.copy_of(original, keeps_address=False)
-            closed = cluster.ports.take()
-            block(cut_off, [first, original], closed)
-            for node in first, original:
-                block(node, [cut_off], closed)
-            for node in cluster.nodes:
-                node.start()
-            self.check_serves(original)
-            term = wait_for("it answers", cut_off.status)["term"]
-            for _ in range(3):
-                self.expect_stop(start_copy())
-            self.assertEqual(cut_off.status()["term"], term, "the copy has taken part in an election")
-            self.assertEqual(ask(first, "GET", f"/kv/{original.name}").status, 200)
-
-    def test_a_copy_of_the_only_voter_stops_although_it_elects_itself(self):
-        with Cluster(1) as cluster:
-            original = cluster.wait_ready()
-            flags = original.flags()
-            original.flags = lambda: flags
-            cluster.nodes.append(Joiner(cluster, "learner", "--learner").start())
-            self.check_serves(cluster.nodes[1])
-            self.assertEqual(original.stop(), 0)
-            start_copy = self.copy_of(original, keeps_address=False)
-            self.check_serves(original.start())
-            self.check_serves(cluster.nodes[1])
-            for _ in range(3):  # each start raises the term in the copy's directory
-                self.expect_stop(start_copy())
-            self.check_serves(original)
 
     def test_an_original_that_was_suspended_gives_way_to_the_copy_that_has_replaced_it(self):
         with Cluster(3, environment=PATIENT) as cluster:
@@ -102,7 +79,7 @@ class Copies(unittest.TestCase):
             wait_for("the copy has a leader", lambda: (copy.status() or {}).get("leader"))
             self.check_serves(copy)
             original.resume()
-            self.expect_stop(original)
+            self.expect_refusal(original)
             other.kill()
             self.check_serves(leader)
 

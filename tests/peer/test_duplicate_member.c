@@ -1,7 +1,7 @@
 /* test_duplicate_member.c - two processes with one member's id and data directory, over real
  * sockets.
  *
- * A member accepts only one of them at a time, and exactly one of them is ordered to stop. */
+ * A member talks to only one of them at a time. */
 #include "peer_fixture.h"
 #include "tests/support/test.h"
 
@@ -12,13 +12,11 @@
 
 enum { COPIED_ID = 200 };
 
-static struct node *const member = &nodes[0], *const other_member = &nodes[1];
+static struct node *const member = &nodes[0];
 static struct node original, copy;
-static char address[32]; /* where the members look for the copied node */
+static char address[32]; /* where the member looks for the copied node */
 static uint16_t address_port;
 static int reserved;
-
-static const struct standing STANDING = { .key = "the secret key", .term = 3, .commit = 90 };
 
 /* Nothing listens at the port, and the kernel gives it to no other socket.  A node can bind it. */
 static void reserve_address(void)
@@ -47,7 +45,6 @@ static void setup(void)
     reserve_address();
     original = copy = (struct node){ .id = COPIED_ID };
     set_peer_address(member, &original, "127.0.0.1", address_port);
-    set_peer_address(other_member, &original, "127.0.0.1", address_port);
 }
 
 static void teardown(void)
@@ -62,8 +59,7 @@ enum place { AT_THE_ADDRESS, BEHIND_NAT, ELSEWHERE };
 
 static void start(struct node *node, enum place place)
 {
-    tool_turn(base, 3); /* so that it is the younger process, by a clock of milliseconds */
-    *node = (struct node){ .id = COPIED_ID, .standing = STANDING };
+    *node = (struct node){ .id = COPIED_ID };
     node->advertised = place == ELSEWHERE ? NULL : address;
     node_open(node, place == AT_THE_ADDRESS ? address_port : 0);
     node_start(node);
@@ -83,21 +79,18 @@ static void keep_sending(struct node *from, struct node *to, const char *text)
         send_text(from, to, LANE_CONTROL, text);
 }
 
-/* Each member's `trail` shows whose frames it has accepted: O for the original, C for the copy. */
+/* The member's `trail` shows whose frames it has accepted: O for the original, C for the copy. */
 static void exchange(void)
 {
-    struct node *const members[] = { member, other_member };
-    for (size_t i = 0; i < 2; i++) {
-        char *trail = members[i]->trail;
-        size_t n = 0;
-        for (size_t k = 0; trail[k] != '\0'; k++) /* keeps one letter of each run */
-            if (n == 0 || trail[n - 1] != trail[k])
-                trail[n++] = trail[k];
-        memset(trail + n, 0, TRAIL_MAX - n);
-        keep_sending(&original, members[i], "O");
-        keep_sending(&copy, members[i], "C");
-        keep_sending(members[i], &original, "heartbeat");
-    }
+    char *trail = member->trail;
+    size_t n = 0;
+    for (size_t k = 0; trail[k] != '\0'; k++) /* keeps one letter of each run */
+        if (n == 0 || trail[n - 1] != trail[k])
+            trail[n++] = trail[k];
+    memset(trail + n, 0, TRAIL_MAX - n);
+    keep_sending(&original, member, "O");
+    keep_sending(&copy, member, "C");
+    keep_sending(member, &original, "heartbeat");
     usleep(1000); /* With constant traffic the loop never waits, so no time would pass. */
 }
 
@@ -106,13 +99,6 @@ static bool is_served(void *node)
     exchange();
     return ((struct node *)node)->frames > 0 &&
            strchr(member->trail, node == &copy ? 'C' : 'O') != NULL;
-}
-
-static bool is_decided(void *arg)
-{
-    (void)arg;
-    exchange();
-    return original.outranked + copy.outranked > 0;
 }
 
 static void exchange_for(uint64_t ms)
@@ -142,54 +128,21 @@ enum { N_PLACES = sizeof PLACES / sizeof PLACES[0] };
 
 TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
 
-LOOP_TEST(a_copy_stops_and_exchanges_no_frame_with_any_member, 0, N_PLACES)
+static bool is_refused(void *node)
+{
+    exchange();
+    return ((struct node *)node)->refused > 0;
+}
+
+LOOP_TEST(a_copy_is_refused_until_the_original_has_stopped, 0, N_PLACES)
 {
     start_original(PLACES[_i].original);
     start(&copy, PLACES[_i].copy);
     dial(&copy, member);
-    dial(&copy, other_member); /* which has never heard from the original */
-    ck_assert(tool_wait(base, is_decided, NULL, WAIT_MS));
-    exchange();
-    ck_assert_uint_eq(original.outranked + original.refused, 0);
-    ck_assert_str_eq(member->trail, "O");
-    ck_assert_str_eq(other_member->trail, "");
-}
-
-/* The test plays a distant member, which has accepted the connection and has not answered yet. */
-TEST(the_hold_waits_longer_for_a_member_that_has_accepted_the_connection)
-{
-    enum { WAIT_FOR_CONNECTION_MS = 500 };
-    ck_assert_int_eq(listen(reserved, 1), 0);
-    start(&copy, ELSEWHERE);
-    struct endpoint *endpoint = &copy.transport->endpoint;
-    endpoint->config.response_timeout_ms = WAIT_MS;
-    set_peer_address(&copy, member, "127.0.0.1", address_port);
-    dial(&copy, other_member);
-    exchange_for(WAIT_FOR_CONNECTION_MS + 100);
-    bool is_test_late = clock_monotonic_ms() >= endpoint->started_ms + 4 * WAIT_FOR_CONNECTION_MS;
-    ck_assert(other_member->frames == 0 || is_test_late);
-    WAIT(other_member->frames, 1); /* a member that hangs does not prevent the start */
-}
-
-TEST(a_copy_that_cannot_dial_stops_too)
-{
-    start_original(BEHIND_NAT);
-    start(&copy, AT_THE_ADDRESS);
-    set_peer_address(&copy, member, "127.0.0.1", 1);
-    ck_assert(tool_wait(base, is_decided, NULL, WAIT_MS));
-    ck_assert_uint_eq(original.outranked, 0);
-}
-
-/* The original was cut off, and the copy has taken its place in the cluster. */
-LOOP_TEST(the_process_that_has_seen_more_of_the_log_stays, 0, N_PLACES)
-{
-    start_original(PLACES[_i].original);
-    start(&copy, PLACES[_i].copy);
-    copy.standing.commit++;
-    dial(&copy, member);
-    ck_assert(tool_wait(base, is_decided, NULL, WAIT_MS));
-    exchange();
-    ck_assert_uint_eq(copy.outranked, 0);
+    ck_assert(tool_wait(base, is_refused, &copy, WAIT_MS));
+    exchange_for(copy.transport->endpoint.config.response_timeout_ms + 500);
+    ck_assert_int_eq(copy.refusal.kind, REFUSED_DUPLICATE);
+    ck_assert_uint_eq(original.refused + copy.frames, 0);
     ck_assert_str_eq(member->trail, "O");
     stop(&original);
     if (PLACES[_i].copy == ELSEWHERE) /* as a node does when it sees the new address */
@@ -197,64 +150,13 @@ LOOP_TEST(the_process_that_has_seen_more_of_the_log_stays, 0, N_PLACES)
     ck_assert(tool_wait(base, is_served, &copy, WAIT_MS));
 }
 
-LOOP_TEST(a_process_that_is_still_held_never_displaces_one_that_has_acted, 0, N_PLACES)
+/* The test plays a machine that has crashed, and so has not closed its connection. */
+TEST(a_restart_is_admitted_once_the_old_connection_is_silent)
 {
-    start_original(PLACES[_i].original);
-    original.standing.has_had_leader = true;
-    start(&copy, PLACES[_i].copy);
-    copy.standing.has_had_leader = true;
-    copy.standing.term++;
-    copy.transport->endpoint.own.started_ms = 1; /* its clock is behind */
-    dial(&copy, member);
-    ck_assert(tool_wait(base, is_decided, NULL, WAIT_MS));
-    ck_assert_uint_eq(original.outranked, 0);
-}
-
-static bool has_reached_other_member(void *arg)
-{
-    (void)arg;
-    exchange();
-    return other_member->frames > 0;
-}
-
-LOOP_TEST(members_that_have_chosen_differently_stop_only_one_process, 0, 2)
-{
-    start_original(BEHIND_NAT);
-    start(&copy, BEHIND_NAT);
-    dial(&copy, other_member);
-    ck_assert(tool_wait(base, has_reached_other_member, NULL, WAIT_MS));
-    dial(&original, other_member);
-    if (_i == 1)
-        dial(&copy, member);
-    ck_assert(tool_wait(base, is_decided, NULL, WAIT_MS));
-    exchange_for(500);
-    ck_assert_uint_eq(original.outranked, 0);
-}
-
-TEST(a_process_with_another_key_is_refused_and_stops_nothing)
-{
-    start_original(BEHIND_NAT);
-    start(&copy, BEHIND_NAT);
-    copy.standing.key[0]++;
-    copy.standing.term++;
-    dial(&copy, member);
-    exchange_for(1000);
-    WAIT(copy.refused, 2);
-    ck_assert_int_eq(copy.refusal.kind, REFUSED_DUPLICATE);
-    ck_assert_uint_eq(original.outranked + copy.outranked, 0);
-    ck_assert_str_eq(member->trail, "O");
-}
-
-/* The test plays a proxy that keeps delivering what the dead process has sent: pings, and its
- * attestation against an earlier rival. */
-TEST(a_restart_is_admitted_although_the_old_stream_still_delivers)
-{
-    unsigned char late[2 * LENGTH_PREFIX_SIZE + ATTESTATION_SIZE] = { [LENGTH_PREFIX_SIZE] =
-                                                                          ATTESTATION_SIZE };
+    static const unsigned char ping[LENGTH_PREFIX_SIZE];
     unsigned char envelope[ENVELOPE_SIZE];
     char response[1024];
-    attestation_encode(&(struct attestation){ .process = 1, .rival = 2 },
-                       late + 2 * LENGTH_PREFIX_SIZE);
+    bool is_closed = false;
     envelope_encode(&(struct envelope){ .cluster = 7, .from = COPIED_ID, .to = member->id },
                     envelope);
     int old = tool_connect(member->port);
@@ -267,57 +169,9 @@ TEST(a_restart_is_admitted_although_the_old_stream_still_delivers)
     tool_read(base, old, response, sizeof response, "\r\n\r\n", WAIT_MS, NULL);
     ck_assert_ptr_nonnull(strstr(response, "HTTP/1.1 101"));
 
-    start(&original, AT_THE_ADDRESS);
-    dial(&original, member);
-    for (uint64_t end_ms = clock_monotonic_ms() + WAIT_MS; !is_served(&original);) {
-        ck_assert_msg(clock_monotonic_ms() < end_ms, "the restarted node is never admitted");
-        (void)!send(old, late, sizeof late, MSG_NOSIGNAL); /* the member closes it in the end */
-        tool_turn(base, 50);
-    }
-    ck_assert_uint_eq(original.refused + original.outranked, 0);
+    start_original(AT_THE_ADDRESS);
+    ck_assert(tool_send(base, old, ping, sizeof ping));
+    tool_read(base, old, response, sizeof response, NULL, WAIT_MS, &is_closed);
+    ck_assert_msg(is_closed, "the old process still counts if it was only suspended");
     close(old);
-}
-
-/* ---- attestations */
-
-TEST(only_a_fresh_attestation_by_another_holder_of_the_key_is_proof)
-{
-    enum { OWN = 5 };
-    const struct attestation fields = {
-        .process = 7, .started_ms = 1, .term = 2, .commit = 3, .rival = OWN
-    };
-    struct attestation valid = fields, reflected = fields;
-    attestation_sign(&valid, STANDING.key);
-    ck_assert(attestation_proves_copy(&valid, STANDING.key, OWN));
-    ck_assert_msg(!attestation_proves_copy(&valid, STANDING.key, OWN + 1),
-                  "meant for an earlier run");
-    ck_assert(!attestation_proves_copy(&valid, (unsigned char[DIRECTORY_KEY_SIZE]){ 0 }, OWN));
-    reflected.process = OWN;
-    attestation_sign(&reflected, STANDING.key);
-    ck_assert_msg(!attestation_proves_copy(&reflected, STANDING.key, OWN),
-                  "its own attestation, sent back");
-    for (size_t bit = 0; bit < 8 * ATTESTATION_SIZE; bit++) {
-        unsigned char bytes[ATTESTATION_SIZE];
-        attestation_encode(&valid, bytes);
-        bytes[bit / 8] ^= (unsigned char)(1 << bit % 8);
-        struct attestation forged = attestation_decode(bytes);
-        ck_assert_msg(!attestation_proves_copy(&forged, STANDING.key, forged.rival), "bit %zu",
-                      bit);
-    }
-}
-
-TEST(of_two_attestations_exactly_one_ranks_higher)
-{
-    const struct attestation descending[] = {
-        { .has_been_active = 1, .term = 1, .commit = 1, .started_ms = 9, .process = 9 },
-        { .term = 2, .commit = 1, .started_ms = 9, .process = 9 },
-        { .term = 1, .commit = 3, .started_ms = 9, .process = 9 },
-        { .term = 1, .commit = 2, .started_ms = 1, .process = 9 },
-        { .term = 1, .commit = 2, .started_ms = 2, .process = 1 },
-        { .term = 1, .commit = 2, .started_ms = 2, .process = 2 },
-    };
-    enum { N = sizeof descending / sizeof descending[0] };
-    for (size_t i = 0; i < N; i++)
-        for (size_t k = 0; k < N; k++)
-            ck_assert_int_eq(attestation_outranks(&descending[i], &descending[k]), i < k);
 }

@@ -24,6 +24,7 @@
 #include <peer/peer.h>
 #include <peer/refusal.h>
 #include <storage/meta_table.h>
+#include <wire/node_identity.h>
 
 #include <inttypes.h>
 #include <sha256.h>
@@ -53,12 +54,6 @@ void lost_start(struct node *node)
 {
     node->receipts = memory_new(sizeof *node->receipts);
     node->receipts->highest = raft_last_position(node->raft);
-}
-
-bool receipt_directory_key(const struct node *node, unsigned char key[DIRECTORY_KEY_SIZE])
-{
-    memcpy(key, node->receipts->key, DIRECTORY_KEY_SIZE);
-    return node->receipts->is_key_saved;
 }
 
 static uint64_t proof(const struct node *node, raft_term term, raft_index index)

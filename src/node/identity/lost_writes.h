@@ -11,12 +11,8 @@
 #include <raft/raft.h>
 #include <storage/log_store.h>
 #include <wire/frame/frame.h>
-#include <wire/node_identity.h>
 
 void lost_start(struct node *node);
-/* Copies the data directory's secret key to `key`. Returns false if the key is not on disk yet, and
- * so must not be used. */
-bool receipt_directory_key(const struct node *node, unsigned char key[DIRECTORY_KEY_SIZE]);
 /* Call with each append reply that this node sends.  If the reply acknowledges entries, also sends
  * the leader a receipt. */
 void receipt_send(struct node *node, const struct raft_msg *reply);

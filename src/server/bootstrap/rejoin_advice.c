@@ -247,15 +247,6 @@ void server_refused(const struct process *process, const struct refusal *refusal
 {
     const char *by =
         process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
-    /* If the refusal says that this node is a duplicate, another process runs on a copy of this
-     * data directory.  Do not suggest --replace then, because it would remove that working member
-     * from the cluster. */
-    if (refusal->kind == REFUSED_DUPLICATE)
-        panic(
-            EXIT_STATUS_REFUSED,
-            "the cluster refuses this node: %s; keep only one of the two directories, and start a "
-            "further member with an empty one, its own --id and --raft-addr, and --join=%s",
-            refusal->why.text, by != NULL ? by : "ADDRESS");
     advise_new_volume(process);
     log_and_free_command(
         process->options.witness

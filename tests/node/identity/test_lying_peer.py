@@ -32,9 +32,6 @@ def liar_at(node, refusals):
             why = json.dumps({"error": next(turns.setdefault(sender, itertools.cycle(refusals)))}).encode()
             self.send_response(409)
             self.send_header("Content-Length", str(len(why)))
-            # A claim that names the right rival and outranks everything, but has no valid signature.
-            rival = bytes.fromhex(self.headers["Holdfast-Process"] or "")[::-1].hex()
-            self.send_header("Holdfast-Rival", "11" * 8 + "00" * 8 + "7f" * 24 + rival + "22" * 8)
             self.end_headers()
             self.wfile.write(why)
             sent[sender] = sent.get(sender, 0) + 1
