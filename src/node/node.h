@@ -417,8 +417,6 @@ struct node_member {
      * for a few seconds. */
     uint64_t reports_unanswered;
     bool receiving;           /* True while a large message from the member is arriving. */
-    bool blocked;             /* True if small messages reach the member, but large ones do not. */
-    bool narrow;              /* True if messages reach the member only in small packets. */
     struct link_failure link; /* Why this node cannot connect to the member, if it cannot. */
     char name[NODE_NAME_MAX + 1];
     char raft_addr[ADDRESS_MAX + 1], http_addr[ADDRESS_MAX + 1];

@@ -214,7 +214,6 @@ uint32_t node_members(const struct node *node, struct node_member *out)
         reports_member(node, member);
         struct link_status link = peers_link_status(node, at->id);
         member->receiving = link.receiving;
-        member->narrow = link.narrow;
         if (link.failure != NULL)
             member->link = *link.failure;
         snprintf(member->raft_addr, sizeof member->raft_addr, "%s", current->raft_addr[i]);
@@ -225,7 +224,6 @@ uint32_t node_members(const struct node *node, struct node_member *out)
             text_copy(member->http_addr, sizeof member->http_addr, info.http_addr);
         }
         const struct peer *peer = peers_find(node, at->id);
-        member->blocked = peer != NULL && peer->is_blocked;
         /* The initial configuration does not say which members are witnesses.  So a member also
          * counts as a witness if its own status report says so. */
         member->witness =

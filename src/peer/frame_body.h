@@ -48,20 +48,11 @@ enum answer {
      * B needs: LANE_CONTROL or LANE_BULK.  A random 8-byte number follows, which A must present on
      * the new connection. */
     ANSWER_CALL,
-    /* Confirms that a block of filler bytes ("padding") has arrived.  The node that sends messages
-     * on this connection uses such blocks to test whether large messages get through
-     * (path_check.h). */
-    ANSWER_PADDING = ANSWER_CALL + LANES,
 };
 enum { NONCE_ANSWER_SIZE = 1 + sizeof(uint64_t) };
 
 /* On a peer connection, each batch of messages is preceded by its length, in this many bytes. */
 enum { LENGTH_PREFIX_SIZE = 4 };
-/* If a length prefix has this value, PADDING_BYTES of padding follow instead of a batch.  The
- * receiver discards the padding, and replies with ANSWER_PADDING. */
-#define PADDING_PREFIX UINT32_C(0x80000000)
-/* The padding is as large as a jumbo frame, the largest packet in common networks. */
-enum { PADDING_BYTES = 9216 };
 
 struct stream;
 TAILQ_HEAD(streams, stream);

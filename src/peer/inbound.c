@@ -155,8 +155,7 @@ static void skip_pings(struct evbuffer *input)
 }
 
 /* Removes the next body from `input` and returns it.  If pings precede the body, skips them and
- * sets `stream->pinged`.  Also skips and acknowledges padding, with which the peer tests whether
- * large messages get through.
+ * sets `stream->pinged`.
  *
  * Returns NULL if no complete body has arrived yet.  If a length prefix is too large, sets
  * `*invalid` and returns NULL. */
@@ -164,17 +163,11 @@ static struct blob *next_body(struct stream *stream, struct evbuffer *input, boo
 {
     uint32_t size;
     while (evbuffer_copyout(input, &size, LENGTH_PREFIX_SIZE) == LENGTH_PREFIX_SIZE) {
-        bool is_padding = le32toh(size) == PADDING_PREFIX;
-        size = is_padding ? PADDING_BYTES : le32toh(size);
+        size = le32toh(size);
         *invalid = size > PEER_BODY_MAX;
         if (*invalid || evbuffer_get_length(input) < LENGTH_PREFIX_SIZE + size)
             return NULL;
         evbuffer_drain(input, LENGTH_PREFIX_SIZE);
-        if (is_padding) {
-            evbuffer_drain(input, size);
-            answer(stream, &(unsigned char){ ANSWER_PADDING }, 1);
-            continue;
-        }
         if (size > 0) {
             struct blob *body = blob_new(size);
             evbuffer_remove(input, body->data, size);

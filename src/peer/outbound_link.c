@@ -67,7 +67,7 @@ void link_init(struct link *link, struct endpoint *endpoint, struct address *to,
     link->endpoint = endpoint;
     link->to = to;
     link->lane = lane;
-    to->path.peer = to->id;
+    link->full_segments = !control;
     if (control)
         to->control = link;
     link->backoff_ms = BACKOFF_MIN_MS;
@@ -80,8 +80,6 @@ static void disconnect(struct link *link)
 {
     struct http_tunnel *tunnel = link->tunnel;
     http_client_cancel(link->greeting);
-    if (link->lane == LANE_CONTROL)
-        path_on_peer_lost(&link->to->path);
     http_client_cancel(link->probe);
     link->greeting = NULL;
     link->probe = NULL;
@@ -96,7 +94,6 @@ static void disconnect(struct link *link)
     }
     link->bev = NULL;
     link->renew_requested = false;
-    link->padding_in_flight = false;
     link->state = LINK_CLOSED;
     link->pings = 0;
     event_del(link->timer);
@@ -176,63 +173,21 @@ static void fail(struct link *link)
         report_unsent(link);
 }
 
-/* ---- Detecting that the network drops large packets (path_check.h) */
-
-/* Returns true if the control connection to the peer works.  Each peer has a control connection,
- * which uses only small TCP segments, and a bulk connection for log entries.  If only the bulk
- * connection is stuck, the peer is fine, and the network probably drops large packets. */
-static bool control_link_works(const struct address *peer)
+/* Call when `link` has timed out.  A network with a wrong MTU drops large packets, so that only the
+ * bulk connection hangs.  If that is what happened, the next connection tries the other size of
+ * TCP segments. */
+static void switch_segment_size(struct link *link)
 {
-    const struct link *control = peer->control;
-    return control->state == LINK_OPEN && control->pings <= 1 && !path_loses_segments(control->bev);
-}
-
-/* Returns true if the network seems to drop this connection's large packets.  The signs are that a
- * ping is unanswered and the kernel is retransmitting, although the same peer still answers on the
- * separate connection for control messages.  The caller then reconnects with small TCP segments,
- * without waiting until PINGS_MAX pings are unanswered. */
-static bool loses_full_segments(const struct link *link)
-{
-    return link->full_segments && link->pings > 0 && path_loses_segments(link->bev) &&
-           control_link_works(link->to);
-}
-
-static struct http_client_request request_on(const struct link *link)
-{
-    const struct transport_config *config = &link->endpoint->config;
-    return (struct http_client_request){ .address = link->to->text,
-                                         .hint = link->to->hint,
-                                         .tls = config->tls,
-                                         .key = link->key,
-                                         .method = "POST",
-                                         .response_max = PEER_BODY_MAX,
-                                         .connect_timeout_ms = config->connect_timeout_ms,
-                                         .response_timeout_ms = config->response_timeout_ms };
-}
-
-/* Call when `link` gets no response.  Marks the path to the peer as blocked if the likely cause is
- * a network that drops large packets.  The sign is that the bulk connection hangs while the control
- * connection, with its small messages, still works. */
-static void note_stall(struct link *link)
-{
-    bool is_open = link->state != LINK_CONNECTING;
-    /* If this node cannot connect to the peer at all, a hanging connection attempt says nothing
-     * about packet sizes. */
-    bool can_dial = !link->cannot_dial && !link->to->control->cannot_dial;
-    if (link->lane == LANE_BULK && control_link_works(link->to) && (is_open || can_dial))
-        path_on_stall(&link->to->path, is_open && !link->full_segments);
-}
-
-/* Returns true if `link` must send blocks of filler bytes (padding), to test whether large messages
- * reach the peer. */
-static bool needs_padding_test(const struct link *link)
-{
-    return link->lane == LANE_BULK && link->to->path.paddings_due > 0;
-}
-
-static bool wants_full_segments(const struct link *link)
-{
-    return link->lane == LANE_BULK && link->to->path.state == PATH_OK && !needs_padding_test(link);
+    const struct link *control = link->to->control;
+    bool is_peer_well = control->state == LINK_OPEN && control->pings <= 1 && !control->cannot_dial;
+    if (link->lane != LANE_BULK)
+        return;
+    link->full_segments = !link->full_segments || !is_peer_well;
+    if (!link->full_segments)
+        log_recurring(LOG_LEVEL_WARN,
+                      "heartbeats reach a peer, but entries do not, so this node "
+                      "tries small packets: check the MTU",
+                      "peer=%016" PRIx64 " address=%s", link->to->id, link->to->text);
 }
 
 static void fail_unreachable(struct link *link, const char *step, const char *why)
@@ -261,27 +216,12 @@ static void send_queued(struct link *link)
     http_write_now(link->bev);
 }
 
-static void send_padding_if_due(struct link *link)
-{
-    static const unsigned char padding[PADDING_BYTES];
-    uint32_t prefix = htole32(PADDING_PREFIX);
-    if (!needs_padding_test(link) || link->padding_in_flight)
-        return;
-    link->padding_in_flight = true;
-    require_memory(bufferevent_write(link->bev, &prefix, sizeof prefix) == 0 &&
-                   bufferevent_write(link->bev, padding, sizeof padding) == 0);
-    http_write_now(link->bev);
-}
-
 static void ping(struct link *link)
 {
     static const unsigned char nothing[LENGTH_PREFIX_SIZE];
     require_memory(bufferevent_write(link->bev, nothing, sizeof nothing) == 0);
     link->pings++;
-    if (link->lane == LANE_CONTROL && !link->cannot_dial)
-        path_check(&link->to->path, link->endpoint->base, request_on(link));
     enter(link, LINK_OPEN, link->endpoint->config.response_timeout_ms / PINGS_MAX);
-    send_padding_if_due(link);
     http_write_now(link->bev);
 }
 
@@ -341,9 +281,6 @@ static bool read_answers(void *arg, struct evbuffer *in)
         const unsigned char *content = bytes + at + 1;
         if (type == ANSWER_RENEW) {
             link->renew_requested = true;
-        } else if (type == ANSWER_PADDING && link->padding_in_flight) {
-            link->padding_in_flight = false;
-            path_on_padding_confirmed(&link->to->path);
         } else if (is_call_request(type)) {
             link->to->call_nonces[type - ANSWER_CALL] =
                 little_endian_get(content, sizeof(uint64_t));
@@ -384,11 +321,9 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
         endpoint_wake(link->endpoint);
     } else {
         /* Two or more unanswered pings mean that the connection was hanging (one is normal).  The
-         * peer has merely closed it before this node's own timeout expired.  So report the stall as
-         * the timeout would have: the network may be dropping large packets (path_check.h). */
-        bool was_hanging = link->pings > 1;
-        if (was_hanging)
-            note_stall(link);
+         * peer has merely closed it before this node's own timeout expired. */
+        if (link->pings > 1)
+            switch_segment_size(link);
         link->key = 0;
         fail_unreachable(link, "response", "connection closed");
     }
@@ -421,7 +356,6 @@ static void become_open(struct link *link)
     link->next_probe_key = 0;
     link->nonce = 0;
     enter(link, LINK_OPEN, link->endpoint->config.response_timeout_ms / PINGS_MAX);
-    send_padding_if_due(link);
     endpoint_wake(link->endpoint);
 }
 
@@ -523,7 +457,7 @@ static void on_no_response(struct link *link, const struct http_client_response 
     if (response->failure == HTTP_CLIENT_HANDSHAKE || response->failure == HTTP_CLIENT_RESPONSE) {
         /* The TCP connection succeeded, but the exchange did not finish.  The network may be
          * dropping large packets, such as those that carry TLS certificates. */
-        note_stall(link);
+        switch_segment_size(link);
     }
     request_call_back(link);
     fail_unreachable(link, steps[response->failure], response->why);
@@ -619,22 +553,22 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
     unsigned char envelope[ENVELOPE_SIZE];
     body_envelope(endpoint, link->to->id, 0, envelope);
     greeting_write_headers(endpoint, upgrade, headers);
-    struct http_client_request request = request_on(link);
-    request.key = key;
-    request.path = link->lane == LANE_CONTROL ? "/raft/control" : "/raft/bulk";
-    request.headers = headers;
-    request.body = slice_of(envelope, sizeof envelope);
-    request.upgrade_size = upgrade[0] != '\0' ? ENVELOPE_SIZE : 0;
-    bool opens_this_link = done == on_response;
-    /* Only the connection that will carry this link's messages may use full-size TCP segments, for
-     * speed.  Other requests (test connections, and connections that the peer has asked for) use
-     * small segments, because some networks drop full-size ones. */
-    request.full_segments = opens_this_link && link->full_segments;
-    /* The separate control connection to this peer uses only small segments.  If it works, the peer
-     * is up, so a missing response here suggests that the network drops full-size segments.  Halve
-     * the timeout to find that out sooner. */
-    if (request.full_segments && control_link_works(link->to))
-        request.response_timeout_ms /= 2;
+    struct http_client_request request = {
+        .address = link->to->text,
+        .hint = link->to->hint,
+        .tls = endpoint->config.tls,
+        .key = key,
+        .method = "POST",
+        .path = link->lane == LANE_CONTROL ? "/raft/control" : "/raft/bulk",
+        .headers = headers,
+        .body = slice_of(envelope, sizeof envelope),
+        .upgrade_size = upgrade[0] != '\0' ? ENVELOPE_SIZE : 0,
+        .response_max = PEER_BODY_MAX,
+        .connect_timeout_ms = endpoint->config.connect_timeout_ms,
+        .response_timeout_ms = endpoint->config.response_timeout_ms,
+        /* Probes and call backs always use small segments. */
+        .full_segments = done == on_response && link->full_segments,
+    };
     return http_client_start(endpoint->base, &request, done, arg);
 }
 
@@ -657,7 +591,6 @@ struct http_client *link_greet(struct link *link, unsigned key, uint64_t nonce,
 static void connect_link(struct link *link)
 {
     link->tls_generation = endpoint_tls_generation(link->endpoint);
-    link->full_segments = wants_full_segments(link);
     link->state = LINK_CONNECTING;
     link->greeting = link_greet(link, link->key, 0, on_response, link);
     if (link->cannot_dial)
@@ -683,7 +616,6 @@ void link_adopt(struct link *link, struct http_request *request)
     link->bev = http_tunnel_connection(link->tunnel);
     link->tls_generation = endpoint_tls_generation(link->endpoint);
     link->cannot_dial = true;
-    link->full_segments = false;
     note_reachable(link);
     become_open(link);
 }
@@ -718,12 +650,6 @@ static bool must_renew(struct link *link)
     bool can_connect_to_peer = !link->cannot_dial;
     if (was_opened_by_peer)
         return link->renew_requested || can_connect_to_peer;
-    bool has_unanswered_ping = link->pings > 0;
-    /* The maximum TCP segment size is set when a connection opens, so changing it takes a new
-     * connection. */
-    bool has_wrong_segment_size = link->full_segments != wants_full_segments(link);
-    if (has_wrong_segment_size && !has_unanswered_ping)
-        return true;
     if (link->key == 0)
         return false;
     /* This connection uses a fallback TLS key.  Retry the preferred key after a while, because the
@@ -741,8 +667,8 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         link_flush(link);
     } else if (must_renew(link)) {
         renew(link);
-    } else if (link->state != LINK_OPEN || link->pings == PINGS_MAX || loses_full_segments(link)) {
-        note_stall(link);
+    } else if (link->state != LINK_OPEN || link->pings == PINGS_MAX) {
+        switch_segment_size(link);
         fail_unreachable(link, "response", "no response: timed out");
     } else {
         ping(link);
@@ -771,7 +697,7 @@ void link_flush(struct link *link)
 {
     if (!link->endpoint->started)
         return;
-    if (link->state == LINK_CLOSED && (link->queue.n > 0 || needs_padding_test(link)))
+    if (link->state == LINK_CLOSED && link->queue.n > 0)
         connect_link(link);
     else if (link->state == LINK_OPEN && link->queue.n > 0)
         send_queued(link);

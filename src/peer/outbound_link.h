@@ -17,11 +17,14 @@
 #include <http/http.h>
 #include <peer/frame_body.h>
 #include <peer/frame_queue.h>
-#include <peer/path_check.h>
 #include <peer/peer.h>
 #include <raft/raft.h>
 
 struct bufferevent;
+
+/* This many pings are sent on a connection within one response timeout.  If none of them is
+ * answered, the connection is closed. */
+enum { PINGS_MAX = 4 };
 
 enum link_state {
     LINK_CLOSED, /* The link connects as soon as it has something to send. */
@@ -73,12 +76,9 @@ struct link {
     uint32_t fallback_key_intervals;
     /* The index of the TLS key for the next test connection to the peer (`probe`). */
     uint32_t next_probe_key;
-    /* True if the connection uses full-size TCP segments.  False if it uses small segments, which
-     * get through networks that drop large packets (path_check.h). */
+    /* True if new connections use full-size TCP segments, which only the bulk lane does.  Small
+     * segments get through networks that drop large packets. */
     bool full_segments;
-    /* True if the link has sent padding, to test whether large messages arrive, and the peer has
-     * not confirmed it yet. */
-    bool padding_in_flight;
     struct frame_queue queue;
     /* True if the queue has overflowed and dropped messages since the link last sent something.
      * Only the first such drop sets `lost` (below). */
@@ -96,7 +96,6 @@ struct address {
     char host[256];
     struct http_client_hint hint;
     const struct link *control;
-    struct path path;
     /* The last failure to reach the peer.  It is cleared when the peer accepts a connection from
      * this node. */
     struct link_failure failure;

@@ -50,11 +50,6 @@ struct link_status {
     /* True if a large message from the peer is still arriving, and some of its bytes were read
      * within the last second. */
     bool receiving;
-    /* How long large messages have been failing to reach the peer, or 0 if they do reach it. */
-    uint64_t blocked_ms;
-    /* True if the network drops large packets to the peer, so that this node sends all messages in
-     * small TCP segments. */
-    bool narrow;
     /* Why this node cannot connect to the peer, or NULL if it can.  The pointer is valid until
      * control returns to the event loop. */
     const struct link_failure *failure;

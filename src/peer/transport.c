@@ -17,7 +17,6 @@
 #include <peer/frame_body.h>
 #include <peer/inbound.h>
 #include <peer/outbound_link.h>
-#include <peer/path_check.h>
 #include <peer/peer.h>
 #include <peer/peer_table.h>
 #include <peer/transport.h>
@@ -118,9 +117,6 @@ static void get_status(struct network *network, raft_id id, struct link_status *
     out->backlog_bytes = link_backlog(&peer->links[LANE_BULK]);
     out->receiving =
         peer->partial_read_ms != 0 && clock_monotonic_ms() < peer->partial_read_ms + RECEIVING_MS;
-    if (peer->address.path.state == PATH_BLOCKED)
-        out->blocked_ms = clock_monotonic_ms() - peer->address.path.blocked_since_ms;
-    out->narrow = peer->address.path.state == PATH_NARROW;
     /* Report the last failure to connect only if this node still cannot connect to the peer.  That
      * is so if the control link is down, or if the peer had to open it for us (`cannot_dial`).
      *

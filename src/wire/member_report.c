@@ -9,14 +9,6 @@ uint32_t measured_round_trip_us(const struct measurements *measured, raft_id pee
     return 0;
 }
 
-bool measured_is_blocked(const struct measurements *measured, raft_id peer)
-{
-    for (uint32_t i = 0; i < measured->n; i++)
-        if (measured->peer[i] == peer)
-            return (measured->blocked & (1u << i)) != 0;
-    return false;
-}
-
 const char *health_name(enum health health)
 {
     static const char *const names[HEALTH_COUNT] = { "ok",       "slow",     "defragmenting",

@@ -61,16 +61,12 @@ struct measurements {
     /* The number of peers that answer the member.  `peer` and `round_trip_us` have this many
      * elements. */
     uint8_t n;
-    /* Bit i is set if the link to peer[i] is blocked: small messages get through, but large ones do
-     * not. */
-    uint16_t blocked;
     raft_id peer[MEMBERS_MAX];
     uint32_t round_trip_us[MEMBERS_MAX];
 };
 /* Returns the round-trip time from the measuring member to `peer`, or 0 if `peer` does not
  * answer. */
 uint32_t measured_round_trip_us(const struct measurements *measured, raft_id peer);
-bool measured_is_blocked(const struct measurements *measured, raft_id peer);
 
 /* The status that a member regularly sends to the other members. */
 struct member_report {

@@ -40,7 +40,7 @@ class SmallPackets(FirewallFault):
             others.remove(self.cluster.witness)  # the witness may admit no other leader
         elif not self.is_first and self.rng.random() < 0.4:
             others = [self.rng.choice(others)]
-        size = self.rng.choice((500, 576, 1280, 1400))  # IPv4 promises 576
+        size = self.rng.choice((576, 1280, 1400))  # IPv4 promises 576
         outward, inward = self.rng.choice(((True, True), (True, False), (False, True))[: 2 if self.is_first else 3])
         self.targets += [node.name, f"{'<' * inward}{size}{'>' * outward}"]
         self.add_targets(*others)

@@ -225,41 +225,36 @@ LOOP_TEST(hostile_requests_for_calls_cause_one_call_at_a_time, 0, 3)
     close(listener);
 }
 
-/* ---- a server in between: a relay, or another program */
+/* ---- another program at a peer's address */
 
 static struct middle {
     struct evconnlistener *listener;
-    uint16_t port, target;
-    const char *page; /* the response to everything; NULL: it relays to `target` */
-    size_t cutoff;    /* a connection stalls for good after this many bytes */
+    uint16_t port;
+    const char *page; /* the response to everything */
     uint32_t n, closed;
-    struct relayed {
-        struct bufferevent *ends[2];
-        size_t bytes, cutoff;
+    struct visitor {
+        struct bufferevent *bev;
+        bool is_answered;
     } at[256];
 } middle;
 
 static void on_middle_read(struct bufferevent *bev, void *arg)
 {
-    struct relayed *relayed = arg;
+    struct visitor *visitor = arg;
     struct evbuffer *input = bufferevent_get_input(bev);
-    bool is_first = relayed->bytes == 0;
-    relayed->bytes += evbuffer_get_length(input);
-    if (middle.page != NULL && is_first)
+    if (!visitor->is_answered)
         bufferevent_write(bev, middle.page, strlen(middle.page));
-    else if (middle.page == NULL && relayed->bytes <= relayed->cutoff)
-        bufferevent_write_buffer(relayed->ends[bev == relayed->ends[0]], input);
+    visitor->is_answered = true;
     evbuffer_drain(input, evbuffer_get_length(input));
 }
 
 static void on_middle_event(struct bufferevent *bev, short what, void *arg)
 {
-    struct relayed *relayed = arg;
+    struct visitor *visitor = arg;
     (void)bev, (void)what;
-    for (int i = 0; i < 2; i++)
-        if (relayed->ends[i] != NULL)
-            bufferevent_free(relayed->ends[i]);
-    *relayed = (struct relayed){ 0 };
+    if (visitor->bev != NULL)
+        bufferevent_free(visitor->bev);
+    visitor->bev = NULL;
     middle.closed++;
 }
 
@@ -268,19 +263,15 @@ static void on_middle_accept(struct evconnlistener *listener, int fd, struct soc
 {
     (void)listener, (void)from, (void)size, (void)arg;
     ck_assert_uint_lt(middle.n, sizeof middle.at / sizeof middle.at[0]);
-    struct relayed *relayed = &middle.at[middle.n++];
-    relayed->cutoff = middle.cutoff;
-    for (int i = 0; i < (middle.page != NULL ? 1 : 2); i++) {
-        relayed->ends[i] = bufferevent_socket_new(base, i == 0 ? fd : tool_connect(middle.target),
-                                                  BEV_OPT_CLOSE_ON_FREE);
-        bufferevent_setcb(relayed->ends[i], on_middle_read, NULL, on_middle_event, relayed);
-        bufferevent_enable(relayed->ends[i], EV_READ);
-    }
+    struct visitor *visitor = &middle.at[middle.n++];
+    visitor->bev = bufferevent_socket_new(base, fd, BEV_OPT_CLOSE_ON_FREE);
+    bufferevent_setcb(visitor->bev, on_middle_read, NULL, on_middle_event, visitor);
+    bufferevent_enable(visitor->bev, EV_READ);
 }
 
-static void start_middle(const char *page, uint16_t target, size_t cutoff)
+static void start_middle(const char *page)
 {
-    middle = (struct middle){ .page = page, .target = target, .cutoff = cutoff };
+    middle = (struct middle){ .page = page };
     int fd = tool_listen(&middle.port);
     evutil_make_socket_nonblocking(fd);
     middle.listener =
@@ -310,7 +301,7 @@ LOOP_TEST(another_program_at_the_address_is_a_failed_dial, 0, 3)
         "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n",
     };
     char address[32];
-    start_middle(pages[_i], 0, 0);
+    start_middle(pages[_i]);
     snprintf(address, sizeof address, "127.0.0.1:%u", middle.port);
     set_peer_address(open_node, &hidden, "127.0.0.1", middle.port);
     start_hidden(&hidden, address, 0);
@@ -320,49 +311,5 @@ LOOP_TEST(another_program_at_the_address_is_a_failed_dial, 0, 3)
     ck_assert(link_to_hidden(LANE_CONTROL)->cannot_dial && link_to_hidden(LANE_BULK)->cannot_dial);
     ck_assert_str_eq(status_of_hidden().failure->step, "protocol");
     ck_assert_uint_eq(open_node->refused, 0);
-    stop_middle();
-}
-
-enum { LARGE = 200 * 1000 };
-
-/* Like a leader, it sends the entry again after each loss. */
-static uint64_t blocked_ms_while_sending(uint32_t *sent)
-{
-    struct network *network = transport_network(open_node->transport);
-    if (*sent <= open_node->unreachable[LANE_BULK]) {
-        *sent = open_node->unreachable[LANE_BULK] + 1;
-        network->ops->send(network, hidden.id, LANE_BULK, frame_of("entry", LARGE));
-    }
-    return status_of_hidden().blocked_ms;
-}
-
-static bool stays_blocked(void *sent)
-{
-    return blocked_ms_while_sending(sent) > 1000;
-}
-
-static bool is_repaired(void *sent)
-{
-    return blocked_ms_while_sending(sent) == 0 && hidden.bytes >= LARGE;
-}
-
-/* First a call back that loses the padding, too; then a dialled link that passes it. */
-LOOP_TEST(a_bulk_lane_that_keeps_stalling_is_blocked_until_it_carries_large_data, 0, 2)
-{
-    uint32_t sent = 0;
-    start_hidden(&hidden, CLOSED, 0);
-    if (_i == 0) {
-        start_middle(NULL, open_node->port, PADDING_BYTES / 2);
-        set_peer_address(open_node, &hidden, "127.0.0.1", 1);
-        set_peer_address(&hidden, open_node, "127.0.0.1", middle.port);
-        greet(&hidden);
-    } else {
-        start_middle(NULL, hidden.port, LARGE / 2);
-        set_peer_address(open_node, &hidden, "127.0.0.1", middle.port);
-    }
-    ck_assert(tool_wait(base, _i == 0 ? is_called_back : has_received, &hidden, WAIT_MS));
-    ck_assert_msg(tool_wait(base, stays_blocked, &sent, WAIT_MS), "the link is not blocked");
-    middle.cutoff = SIZE_MAX;
-    ck_assert_msg(tool_wait(base, is_repaired, &sent, WAIT_MS), "the link stays blocked");
     stop_middle();
 }

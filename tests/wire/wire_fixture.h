@@ -311,7 +311,7 @@ static inline void samples_init(struct samples *samples)
     frames[19].report.mark = (struct raft_position){ 103, 9 };
     frames[19].report.roster_checksum = 77;
     frames[19].report.health = HEALTH_FULL;
-    frames[19].report.measured = (struct measurements){ 640, 1, 2, 2, { 7, 8 }, { 150, 90000 } };
+    frames[19].report.measured = (struct measurements){ 640, 1, 2, { 7, 8 }, { 150, 90000 } };
     frames[20] = (struct frame){ .type = FRAME_REPORT_REPLY, .request = 5 };
     frames[20].report_reply.wall_ms = 1795488714009;
     frames[20].report_reply.cluster = (struct clock_reading){ 1795488714011, 60000, 7 };

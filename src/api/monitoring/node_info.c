@@ -250,19 +250,6 @@ static void write_links(struct json *out, const struct node_cluster *cluster)
         json_close(out, '}');
     }
     json_close(out, ']');
-    /* List the members that this node has trouble sending large messages to.  For a `narrow`
-     * member, sending smaller TCP segments has solved the problem.  For a `blocked` member,
-     * large messages are still stuck. */
-    json_open(out, "narrow_links", '[');
-    for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++) {
-        if (!at->narrow && !at->blocked)
-            continue;
-        json_open(out, NULL, '{');
-        json_id(out, "id", at->id);
-        json_bool(out, "blocked", at->blocked);
-        json_close(out, '}');
-    }
-    json_close(out, ']');
     /* A node of another cluster (`cluster->other`) may answer at the address of one of our members,
      * because `holdfast restore` and `holdfast recover` create a new cluster that may reuse old
      * addresses.  `is_newer` means that we are the old cluster, and the other one was created from

@@ -261,8 +261,6 @@ static void measure_links(struct node *node, uint64_t now_ms)
         const struct peer *peer = peers_find(node, members->at[i].id);
         if (peer == NULL || now_ms >= peer->probe.valid_until_ms)
             continue;
-        if (peer->is_blocked)
-            own->blocked |= (uint16_t)(1 << own->n);
         own->peer[own->n] = peer->id;
         own->round_trip_us[own->n] = peer->probe.round_trip_us;
         own->n++;

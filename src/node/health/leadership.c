@@ -5,9 +5,7 @@
  * leader can still answer reads and lease keepalives.  So an unhealthy leader transfers the
  * leadership to a member that can be elected, and keeps leading if there is no such member.
  *
- * A leader steps down without a successor in only two cases:
- *   - Its data has diverged from the majority's.
- *   - Its network links lose large messages, so it cannot bring a successor up to date. */
+ * A leader steps down without a successor only if its data has diverged from the majority's. */
 
 #include <node/health/leadership.h>
 
@@ -15,7 +13,6 @@
 #include <base/blob.h>
 #include <base/log.h>
 #include <node/apply/flush_policy.h>
-#include <node/health/blocked_links.h>
 #include <node/health/health_reports.h>
 #include <node/health/member_health.h>
 #include <node/health/probation.h>
@@ -23,7 +20,6 @@
 #include <node/shared/configs.h>
 #include <node/shared/modes.h>
 #include <node/shared/peers.h>
-#include <node/shared/timeouts.h>
 #include <wire/member_report.h>
 
 #include <inttypes.h>
@@ -87,7 +83,6 @@ struct leadership {
         uint64_t until_ms;
     } last;
     struct backoff backoff[sizeof REASONS / sizeof REASONS[0]];
-    struct backoff step_down;
     bool is_unfit; /* True if the last report to the Raft core was that this node must not lead. */
 };
 
@@ -128,8 +123,7 @@ static bool reaches_majority(const struct node *node, raft_id id)
         bool is_reached = members[i].id == id || measured_round_trip_us(links, members[i].id) > 0;
         health[i] = is_reached ? health_of(node, members[i].id) : HEALTH_DOWN;
     }
-    return raft_majority_bound(node->raft, health) < HEALTH_HUNG &&
-           !blocked_from_majority(node, id);
+    return raft_majority_bound(node->raft, health) < HEALTH_HUNG;
 }
 
 static bool is_voter_in(const struct configuration *configuration, raft_id id)
@@ -279,35 +273,9 @@ raft_id leadership_yield(struct node *node, struct yield yield)
     return to;
 }
 
-static bool has_or_just_had_leader(const struct node *node)
-{
-    return node->leader != 0 || node->now_ms < node->leader_lost_ms + node_election_ms(node);
-}
-
-/* Returns true if this node should neither lead nor campaign for now, because its links are blocked
- * and another voter is better connected. */
-static bool is_unfit_due_to_links(struct node *node)
-{
-    struct backoff *backoff = &node->leadership->step_down;
-    if (!blocked_links_update(node) || !blocked_has_successor(node))
-        return false;
-    /* Let the better connected voter campaign first.  So return true (do not campaign) until this
-     * node has been without a leader for node_election_ms().  After that, campaign too, because the
-     * other voter may lack the log entries needed to win. */
-    if (node->role != RAFT_LEADER)
-        return has_or_just_had_leader(node);
-    /* If this node keeps being re-elected, it waits longer each time before it steps down again. */
-    if (timeouts_since(node, backoff) < backoff->timeouts)
-        return false;
-    log_warn("stepping down: entries reach no majority from this node", "term=%" PRIu64,
-             node->term);
-    note_attempt(node, backoff);
-    return true;
-}
-
 static void check_fitness(struct node *node)
 {
-    bool is_unfit = is_unfit_due_to_links(node) || !modes_is_fit_to_lead(node);
+    bool is_unfit = !modes_is_fit_to_lead(node);
     if (is_unfit != node->leadership->is_unfit)
         core_handle(node, &(struct raft_event){ .type = RAFT_DISK, .disk.stalled = is_unfit },
                     NULL);

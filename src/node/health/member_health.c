@@ -6,7 +6,6 @@
  * round takes less than raft_commit_timeout(). */
 #include <node/health/member_health.h>
 
-#include <node/health/blocked_links.h>
 #include <node/replication/raft_core.h>
 #include <node/shared/modes.h>
 #include <node/shared/peers.h>
@@ -73,8 +72,7 @@ enum health health_of(const struct node *node, raft_id id)
                        progress.match < node->commit;
     bool has_timely_rounds = peer->health.term == node->term && peer->health.keeps_up;
     bool is_close_behind = has_timely_rounds && !progress.snapshot && !is_bypassed;
-    bool keeps_up = (is_close_behind || progress.match >= expected_index(node, peer)) &&
-                    !blocked_between(node, node->config.identity.id, id);
+    bool keeps_up = is_close_behind || progress.match >= expected_index(node, peer);
     return keeps_up || reported > HEALTH_BEHIND ? reported : HEALTH_BEHIND;
 }
 

@@ -7,7 +7,6 @@
 
 #include <base/arithmetic.h>
 #include <base/blob.h>
-#include <node/health/blocked_links.h>
 #include <node/health/repair.h>
 #include <node/shared/modes.h>
 #include <node/shared/timeouts.h>
@@ -62,12 +61,6 @@ static bool has_stalled_disk(const struct node *node)
 static bool has_no_leader(const struct node *node)
 {
     return node->leader == 0;
-}
-
-static bool has_blocked_link(const struct node *node)
-{
-    return node->leader != 0 && (blocked_between(node, node->config.identity.id, node->leader) ||
-                                 blocked_from_majority(node, node->leader));
 }
 
 /* Returns true if too much time has passed since this node last knew its state to be up to date.
@@ -140,10 +133,6 @@ static const struct serving_rule {
       .obstacle = { "no_space", "disk full",
                     "the storage of this node is too full for the writes that are committed",
                     PART_DISK, .etcd_check = "serializable_read", .etcd_alarm = "NOSPACE" } },
-    { .applies = has_blocked_link,
-      .obstacle = { "link_blocked", "link blocked",
-                    "the leader's heartbeats arrive, but not its entries", PART_LEADER,
-                    .etcd_check = "linearizable_read", .is_waiting = true } },
     { .applies = node_is_behind,
       .obstacle = { "catching_up", "state catching up", "this node is catching up", PART_STATE,
                     .etcd_check = "serializable_read", .is_waiting = true } },

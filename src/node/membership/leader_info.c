@@ -11,7 +11,6 @@
 #include <base/blob.h>
 #include <base/err.h>
 #include <base/limits.h>
-#include <node/health/blocked_links.h>
 #include <node/health/member_health.h>
 #include <node/op_list.h>
 #include <node/shared/configs.h>
@@ -101,12 +100,10 @@ static bool has_round_trip(const struct node *node, raft_id from, raft_id to)
 }
 
 /* Returns true if the members `a` and `b` can reach each other.  At least one of them must have
- * measured a round trip to the other.  (One is enough, because a witness never measures.)  Also,
- * neither may report the link as "blocked". */
+ * measured a round trip to the other.  (One is enough, because a witness never measures.) */
 static bool is_linked(const struct node *node, raft_id a, raft_id b)
 {
-    return a == b || ((has_round_trip(node, a, b) || has_round_trip(node, b, a)) &&
-                      !blocked_between(node, a, b));
+    return a == b || has_round_trip(node, a, b) || has_round_trip(node, b, a);
 }
 
 /* Returns the voters that are healthy enough to count towards a majority, as a mask in which bit i

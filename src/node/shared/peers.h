@@ -40,8 +40,6 @@ struct peer {
     /* As the leader of `refused_term`, the peer gets no forwarded request before this time. */
     uint64_t forward_after_ms;
     raft_term refused_term;
-    /* True if small messages reach the peer, but large ones do not (blocked_links.c). */
-    bool is_blocked;
     uint64_t last_contact_ms; /* The time of the peer's last message, or 0 if none has arrived. */
     /* The latest of three times: when the peer was added, when it last sent a message, and when it
      * ceased to be a member.  A peer that is not a member is forgotten some time after

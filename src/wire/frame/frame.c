@@ -34,7 +34,7 @@ enum {
     CHUNK_HEADER_SIZE = 24,
     CHANGE_HEADER_SIZE = 40,
     ACKNOWLEDGED_SIZE = 16,
-    REPORT_HEADER_SIZE = 80,
+    REPORT_HEADER_SIZE = 78,
     REPORT_PEER_SIZE = 12,
     REPORT_REPLY_HEADER_SIZE = 32,
 };
@@ -260,7 +260,6 @@ static void write_report(struct writer *writer, const struct frame *frame)
     write_u8(writer, (uint8_t)(flag_if(frame->report.witness, REPORT_WITNESS) |
                                flag_if(frame->report.has_lasting_leader, REPORT_LASTING_LEADER) |
                                flag_if(frame->report.backed_up_ms != 0, REPORT_BACKUP)));
-    write_u16(writer, measured->blocked);
     write_u64(writer, frame->report.chosen_leader_term);
     write_u64(writer, frame->report.mark.index);
     write_u64(writer, frame->report.mark.term);
@@ -293,7 +292,6 @@ static bool read_report(struct reader *reader, struct frame *out)
     uint8_t flags = read_u8(reader);
     out->report.witness = flags & REPORT_WITNESS;
     out->report.has_lasting_leader = flags & REPORT_LASTING_LEADER;
-    measured->blocked = read_u16(reader);
     out->report.chosen_leader_term = read_u64(reader);
     out->report.mark.index = read_u64(reader);
     out->report.mark.term = read_u64(reader);
@@ -307,7 +305,7 @@ static bool read_report(struct reader *reader, struct frame *out)
     if (measured->n > MEMBERS_MAX || out->report.health >= HEALTH_COUNT)
         return false;
     bool has_unknown_bits =
-        (measured->degraded >> DEGRADATIONS) != 0 || (measured->blocked >> measured->n) != 0 ||
+        (measured->degraded >> DEGRADATIONS) != 0 ||
         (flags & ~(REPORT_WITNESS | REPORT_LASTING_LEADER | REPORT_BACKUP)) != 0;
     if (has_unknown_bits)
         return false;

@@ -31,7 +31,6 @@ enum {
     REAL_LOG_MAX = 16384,
     REAL_FRAMES_MAX = 512,
     REAL_FILL_BYTES = 4000,   /* the largest value of real_space.c */
-    REAL_STALL_MS = 6250,     /* the longest that src/peer waits for a silent connection */
     REAL_FLOOD_FRAMES = 5000, /* of one node in a tenth of a second */
 };
 
@@ -39,7 +38,6 @@ struct real_packet {
     struct blob *body; /* NULL: unused */
     uint32_t from, to, next_free;
     uint32_t boot_id; /* of the sender */
-    bool stuck;       /* in a stalled connection, until that times out */
     bool doubled;     /* there is or was a copy */
     enum lane lane;
 };
@@ -338,11 +336,6 @@ struct real_world {
     uint64_t longest_transfer_us; /* of a snapshot after healing, at its limited rate */
     uint32_t minority;            /* healed: nodes that stay down */
     bool cut[SIM_NODES_MAX][SIM_NODES_MAX];
-    struct real_path {
-        uint32_t size_limit;       /* a larger body stalls the bulk connection; 0: none */
-        uint64_t stalled_until_us; /* the connection times out, even if the limit has gone */
-        uint64_t blocked_since_us; /* the first such timeout; 0: none */
-    } path[SIM_NODES_MAX][SIM_NODES_MAX];
     uint64_t delayed_until[SIM_NODES_MAX][SIM_NODES_MAX];
     uint64_t busy_until[SIM_NODES_MAX][SIM_NODES_MAX]; /* of each link, by its bandwidth */
     struct real_packet *packets;

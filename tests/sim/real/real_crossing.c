@@ -20,10 +20,8 @@ enum {
     PROMPT_MS = 4000,    /* for all that does not wait for a disk to count as stalled */
     STALL_MS = 12000,    /* by then it does */
     LARGE_BYTES = 40000, /* more than the small pages that may be in flight */
-    SIZE_LIMIT = 1400,
-    RESUME_MS = 10000, /* after links have begun to drop larger bodies */
-    RARE_MS = 30000,   /* between the writes of a quiet cluster */
-    DEGRADED_MS = 200, /* such a write is a symptom, but no stall */
+    RARE_MS = 30000,     /* between the writes of a quiet cluster */
+    DEGRADED_MS = 200,   /* such a write is a symptom, but no stall */
     LEASE = 1,
     ALL_QUEUES = 7,
     SNAPSHOT_QUEUE = 4,
@@ -55,7 +53,6 @@ struct action {
     void (*inject)(uint32_t i);
     uint32_t write_bytes;
     bool needs_others; /* a majority without the leader */
-    bool limits_size;
     /* a fault that the action gives a healthy voter, the victim */
     bool harms_victim;
     uint32_t slow_ms; /* of each write */
@@ -298,7 +295,6 @@ static void prefer_others(uint32_t i)
 static void recover(uint32_t i)
 {
     struct real_node *m = &w->node[i];
-    memset(w->path[i], 0, sizeof w->path[i]);
     w->cut[0][i] = w->cut[i][0] = false;
     m->held_queues = 0;
     m->slow_us = 0;
@@ -416,106 +412,6 @@ static void hang_leader_then_all(void)
         hang(i);
     must_stay_and_serve();
     the.targets = 0;
-}
-
-/* ---- links that drop large bodies */
-
-static void limit_size(uint32_t senders, uint32_t receivers)
-{
-    for (uint32_t from = 0; from < w->options.n; from++)
-        for (uint32_t to = 0; to < w->options.n; to++)
-            if ((senders & BIT(from)) && (receivers & BIT(to)))
-                w->path[from][to].size_limit = SIZE_LIMIT;
-}
-
-static bool put_large(void)
-{
-    return put("k", SIZE_LIMIT);
-}
-
-static bool is_blocked(uint32_t i)
-{
-    struct node_status status;
-    node_status(w->node[i].node, &status);
-    for (uint32_t n = 0; n < status.obstacles.n; n++)
-        if (strcmp(status.obstacles.at[n]->code, "link_blocked") == 0)
-            return true;
-    return false;
-}
-
-/* The leader needs no link with entries: it is alone, or a witness is enough. */
-static bool commits_alone(void)
-{
-    return has_majority_without(first_voters(),
-                                the.faulty | ~(set_of(LEADER) | the.shape->witnesses));
-}
-
-static bool others_could_commit(void)
-{
-    return successors() != 0 && has_majority_without(first_voters(), the.faulty | set_of(LEADER));
-}
-
-/* Small writes let the old leader keep up, and it has the highest priority. */
-static void limit_leader(void)
-{
-    raft_term term = w->node[0].node->term;
-    limit_size(set_of(LEADER), ~0u);
-    if (!commits_alone() && !others_could_commit()) {
-        put_large();
-        must_stay_and_serve();
-        EXPECT(is_blocked(0), "the leader is not ready");
-        return;
-    }
-    AWAIT(commits_alone() ? put_large() : successor_leads(), RESUME_MS, put_large(),
-          "writes resume");
-    while (++term <= w->led)
-        EXPECT(w->leader_of[term] != id_of(LEADER), "it leaves the election to the others");
-    w->node[0].node->config.leader_priority = UINT8_MAX;
-    for (uint64_t end_us = w->now_us + 1000 * STALL_MS; w->now_us < end_us; pass(1000))
-        must_write();
-    EXPECT(commits_alone() == (real_leader(w) == 0), "the leader changes only if that helps");
-    EXPECT(commits_alone() || (is_blocked(0) && verdict_on(0) == HEALTH_BEHIND),
-           "the old leader is not ready");
-    EXPECT(put_large(), "large writes continue");
-}
-
-/* Only the followers can tell: their acknowledgements wait behind writes that they forward. */
-static void limit_followers(void)
-{
-    limit_size(~0u, set_of(LEADER));
-    for (uint32_t i = 0; i < w->options.n; i++)
-        if (successors() & BIT(i))
-            put_at((int)i, "k", SIZE_LIMIT);
-    if (others_could_commit() && !commits_alone())
-        AWAIT(successor_leads(), RESUME_MS, step(), "a healthy voter takes over");
-}
-
-/* Each voter may have to lead once to find out. */
-static void limit_all(void)
-{
-    limit_size(~0u, ~0u);
-    for (uint64_t end_us = w->now_us + 1000 * RESUME_MS * the.shape->voters; w->now_us < end_us;
-         pass(2000))
-        put_large();
-    raft_term term = w->led;
-    pass(STALL_MS);
-    EXPECT(call((struct op){ .type = OP_BARRIER }, 200) == OK && w->led == term,
-           "a leader stays and serves reads");
-}
-
-/* The others look better, but the witness refuses them. */
-static void limit_leader_and_cut_witness(void)
-{
-    uint32_t witness = (uint32_t)__builtin_ctz(the.shape->witnesses);
-    limit_size(set_of(LEADER), ~0u);
-    AWAIT(put_large(), RESUME_MS, step(), "the witness stands in");
-    w->cut[0][witness] = w->cut[witness][0] = true;
-    raft_term term = w->led;
-    pass(4 * RESUME_MS);
-    EXPECT(w->led > term, "the leader campaigns again");
-    term = w->led;
-    pass(RESUME_MS);
-    EXPECT(w->led <= term + 1, "it steps down ever more rarely");
 }
 
 /* ---- slow disks and preferred leaders */
@@ -648,11 +544,6 @@ static const struct action ACTIONS[] = {
     { "the others have priority", give_reason, .inject = prefer_others },
     { "all disks hang", .run = hang_all },
     { "all disks hang, the leader's first", .run = hang_leader_then_all },
-    { "large bodies from the leader vanish", limit_leader, .limits_size = true },
-    { "large bodies to the leader vanish", limit_followers, .limits_size = true },
-    { "all large bodies vanish", limit_all, .limits_size = true },
-    { "large bodies vanish, and the witness is cut off", limit_leader_and_cut_witness,
-      .limits_size = true },
     { "it is slow, and the leader hangs", fail_over_measured, .harms_victim = true,
       .slow_ms = 700 },
     { "it turns slow, and the leader hangs", fail_over_by_surprise, .harms_victim = true,
@@ -686,12 +577,6 @@ static void select_case(uint64_t number)
  * they are crossed with few faults. */
 static bool is_possible(void)
 {
-    if (the.action->run == limit_leader_and_cut_witness)
-        return the.shape->witnesses != 0 && the.shape->voters == 3 && the.fault->inject == NULL;
-    if (the.action->limits_size && the.fault->inject != NULL &&
-        (the.action->run != limit_leader ||
-         (the.fault->verdict != HEALTH_HUNG && the.fault->inject != crash)))
-        return false;
     if (the.action->slow_ms == DEGRADED_MS && the.shape->witnesses != 0 && the.shape->voters == 3)
         return false;             /* no majority has faster disks to compare with */
     if (the.action->harms_victim) /* a witness cannot be preferred */

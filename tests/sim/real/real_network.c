@@ -44,20 +44,8 @@ static void net_flush(struct network *network)
     (void)network;
 }
 
-/* As in src/peer, a node learns of a size limit only from a stall.  Smaller segments do not help
- * here. */
-static void net_status(struct network *network, raft_id to, struct link_status *out)
-{
-    const struct real_world *w = real_world();
-    if (!real_exists(w, to))
-        return;
-    const struct real_path *path = &w->path[((struct real_node *)network)->self][real_slot(w, to)];
-    if (path->size_limit != 0 && path->blocked_since_us != 0 && real_is_up(w, real_slot(w, to)))
-        out->blocked_ms = (w->now_us - path->blocked_since_us) / 1000;
-}
-
 static const struct network_ops net_ops = { net_send, net_flush, net_set_peer, net_forget_peer,
-                                            net_status };
+                                            NULL };
 
 void real_net_init(struct real_node *m)
 {
@@ -253,30 +241,10 @@ void real_repeat_old_question(struct real_world *w, uint32_t i)
     receive(w, m->question);
 }
 
-/* A body above the limit holds up all that follow it. */
-static bool gets_stuck(struct real_world *w, uint32_t number)
-{
-    struct real_packet *packet = &w->packets[number];
-    struct real_path *path = &w->path[packet->from][packet->to];
-    if (packet->stuck && path->blocked_since_us == 0)
-        path->blocked_since_us = w->now_us;
-    if (packet->stuck || packet->lane != LANE_BULK)
-        return false;
-    if (w->now_us >= path->stalled_until_us && path->size_limit != 0 &&
-        packet->body->size > path->size_limit)
-        path->stalled_until_us = w->now_us + 1000 * REAL_STALL_MS;
-    packet->stuck = w->now_us < path->stalled_until_us;
-    if (packet->stuck)
-        sim_heap_add(&w->heap, path->stalled_until_us, REAL_DELIVER, number, 0, 0);
-    return packet->stuck;
-}
-
 void real_arrive(struct real_world *w, uint32_t number)
 {
-    if (gets_stuck(w, number))
-        return;
     struct real_packet packet = w->packets[number];
-    if (packet.stuck || real_split_answers(w, &packet) || w->cut[packet.from][packet.to] ||
+    if (real_split_answers(w, &packet) || w->cut[packet.from][packet.to] ||
         !real_is_up(w, packet.to) || (!w->healed && sim_chance(&w->random, w->options.loss))) {
         lose(w, number);
         return;

@@ -81,20 +81,6 @@ static void read_unreachable(const cJSON *list, struct observed_node *out)
     }
 }
 
-static void read_narrow_links(const cJSON *list, struct observed_node *out)
-{
-    const cJSON *item;
-    out->n_narrow = 0;
-    cJSON_ArrayForEach(item, list)
-    {
-        if (out->n_narrow == MEMBERS_MAX)
-            break;
-        struct narrow_link *link = &out->narrow[out->n_narrow++];
-        tree_copy_text(item, "id", link->id, sizeof link->id);
-        link->blocked = tree_is_true(item, "blocked");
-    }
-}
-
 static void read_waiting_for(const cJSON *list, struct observed_node *out)
 {
     const cJSON *item;
@@ -181,7 +167,6 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     tree_copy_text(json, "version", out->version, sizeof out->version);
     out->alarms = read_names(tree_get(json, "alarms"));
     read_unreachable(tree_get(json, "unreachable"), out);
-    read_narrow_links(tree_get(json, "narrow_links"), out);
     read_limits(tree_get(json, "limits_reached"), out->turned_away);
     read_protections(json, out);
     read_space(tree_get(json, "space"), &out->space);

@@ -386,53 +386,6 @@ static bool check_links(struct report *report, const struct observed_cluster *cl
     return true;
 }
 
-/* If the node `from` has reported that its large packets do not reach the member with the id `to`,
- * returns that report.  Otherwise returns NULL. */
-static const struct narrow_link *narrow_link(const struct observed_node *from, const char *to)
-{
-    for (uint32_t i = 0; from != NULL && i < from->n_narrow; i++)
-        if (strcmp(from->narrow[i].id, to) == 0)
-            return &from->narrow[i];
-    return NULL;
-}
-
-static bool is_blocked(const struct observed_node *from, const char *to)
-{
-    return narrow_link(from, to) != NULL && narrow_link(from, to)->blocked;
-}
-
-static bool is_blocked_from_leader(const struct observed_cluster *cluster,
-                                   const struct observed_node *node)
-{
-    return node != NULL && (is_blocked(node, node->leader) ||
-                            is_blocked(doctor_node_of(cluster, node->leader), node->id));
-}
-
-static void check_packet_sizes(struct report *report, const struct observed_cluster *cluster,
-                               const struct observed_member *member)
-{
-    char host[256], advice[sizeof host + 256];
-    struct error_text why;
-    uint16_t port;
-    for (const struct observed_node *from = cluster->nodes;
-         from < cluster->nodes + cluster->n_nodes; from++) {
-        const struct narrow_link *link = narrow_link(from, member->id);
-        if (link == NULL || !doctor_in_cluster(cluster, from))
-            continue;
-        snprintf(
-            advice, sizeof advice,
-            "suspect the MTU of a VPN or an overlay%s; on the sender's machine, lower the size "
-            "until this ping gets a reply, and set the MTU to that size plus 28: ping -M do -s "
-            "1472 %s",
-            link->blocked ? ", or a firewall or proxy" : "",
-            address_parse(member->raft_addr, false, host, &port, &why) ? host : "HOST");
-        report_finding(report, link->blocked ? FINDING_PROBLEM : FINDING_WARNING, "network", advice,
-                       "the link from %s to %s %s", node_label(from), member_label(member),
-                       link->blocked ? "carries heartbeats, but no entries"
-                                     : "loses large packets, so small ones are sent");
-    }
-}
-
 static const char *explain_replacement(const struct observed_cluster *cluster,
                                        const struct observed_node *replacement)
 {
@@ -475,7 +428,6 @@ static void check_member(struct report *report, const struct observed_cluster *c
         doctor_report_divergence(report, node);
         return;
     }
-    check_packet_sizes(report, cluster, member);
     advise_recovery(cluster, member, advice, sizeof advice);
     if (doctor_directory_was_replaced(cluster, member->id)) {
         problem(report, name, advice, "came back with another data directory, and is refused");
@@ -791,9 +743,8 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
     const char *name = member_label(member);
     if (!is_reachable(cluster, member) || member->lag == UINT64_MAX)
         return;
-    if ((node != NULL && observed_has(&node->alarms, "disk_stalled")) ||
-        is_blocked_from_leader(cluster, node))
-        return; /* The stalled disk or the blocked link has its own finding. */
+    if (node != NULL && observed_has(&node->alarms, "disk_stalled"))
+        return; /* The stalled disk has its own finding. */
     bool lacks_space_for_snapshot =
         node != NULL && node->space.known && node->space.largest_snapshot != UINT64_MAX;
     if (lacks_space_for_snapshot)

@@ -32,14 +32,6 @@ struct observed_link {
     enum refusal_kind refusal;
 };
 
-/* A link on which large packets get lost, as with a wrong MTU.  The link leads from the observed
- * node to the member `id`. */
-struct narrow_link {
-    char id[20];
-    /* True if large messages do not arrive even when they are sent in small packets. */
-    bool blocked;
-};
-
 struct observed_space {
     bool known; /* False if the node has not reported its space. */
     /* All of these are in bytes.  `quota` is UINT64_MAX if the node has no quota. */
@@ -125,8 +117,6 @@ struct observed_node {
     double round_trip_us, clock_ahead_ms;
     uint32_t n_unreachable;
     struct observed_link unreachable[MEMBERS_MAX];
-    uint32_t n_narrow;
-    struct narrow_link narrow[MEMBERS_MAX];
     /* How often the node has refused a client for overload, indexed by the limit that was reached
      * (connections, memory, ...).  An element is 0 if its limit has refused no client in the last
      * ten minutes.  Otherwise it is the total since the node started. */
