@@ -190,9 +190,7 @@ static void on_raft(struct node *node, raft_id from, const struct frame *frame, 
                                   .owner = body };
     }
     node->stats.msgs_in[msg->type]++;
-    if (msg->type == RAFT_APPEND_REPLY)
-        lost_on_rejection(node, msg);
-    if (core_handle(node, &event, &source) != RAFT_OK)
+    if (lost_on_message(node, msg) || core_handle(node, &event, &source) != RAFT_OK)
         return;
     bool is_from_leader = from == node->leader && msg->term == node->term;
     if (!is_from_leader || !commit_index_of(msg, &node->leader_commit))
@@ -201,15 +199,10 @@ static void on_raft(struct node *node, raft_id from, const struct frame *frame, 
     reads_update_freshness(node);
 }
 
-/* A FRAME_INFO with the request id 0 is a *greeting*, which a peer sends after a restart, for
- * example.  If this node is the leader, lost_on_greeting sends back the peer's latest
- * acknowledgement of log entries in this term, if any.  The peer then checks that it has not lost
- * those entries. */
+/* A FRAME_INFO with the request id 0 is a *greeting*, which only makes its sender known. */
 static void on_info(struct node *node, raft_id from, const struct frame *frame)
 {
-    if (frame->request == 0)
-        lost_on_greeting(node, from);
-    else
+    if (frame->request != 0)
         info_on_request(node, from, frame);
 }
 
@@ -234,7 +227,6 @@ static void (*const handlers[])(struct node *node, raft_id from, const struct fr
     [FRAME_CHANGE_REPLY] = change_on_reply,
     [FRAME_DIGEST] = digest_on_request,
     [FRAME_DIGEST_REPLY] = digest_on_reply,
-    [FRAME_ACKNOWLEDGED] = lost_on_receipt,
     [FRAME_REPORT] = on_report,
     [FRAME_REPORT_REPLY] = reports_on_reply,
 };

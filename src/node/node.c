@@ -63,6 +63,7 @@
 #include <wire/command/command.h>
 #include <wire/command/command_result.h>
 #include <wire/log_record.h>
+#include <wire/node_identity.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -634,11 +635,8 @@ struct node_task {
  * in one iteration of the event loop.  A task that ran before its producer would not see the input
  * until the next iteration, which may not happen until another event arrives. */
 static const struct node_task TASKS[] = {
-    /* The first two tasks set up what sending a Raft message needs.  They must start before the
-     * Raft core handles an event, because any event may send a message. */
+    /* The outbox must start before the Raft core handles an event, which may send a message. */
     { .start = outbox_start },
-    /* Sends a signed receipt with each acknowledgement of entries (lost_writes.c). */
-    { .start = lost_start },
 
     /* Measure the latencies before Raft runs, because Raft derives its timeouts from them. */
     { .start = latency_start, .run = latency_run, .runs_on_witness = true },
@@ -964,7 +962,6 @@ static void free_memory(struct node *node)
     free(node->promise);
     free(node->promotion);
     free(node->reads);
-    free(node->receipts);
     free(node->repair);
     free(node->retention);
     free(node->scrub);

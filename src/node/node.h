@@ -31,7 +31,6 @@
 #include <storage/state_store.h>
 #include <wire/configuration.h>
 #include <wire/member_report.h>
-#include <wire/node_identity.h>
 
 struct node_peer {
     raft_id id;
@@ -86,9 +85,6 @@ struct node_config {
      * protected data is not served to everyone by mistake. */
     uint64_t protections;
     uint64_t seed;
-    /* Random bytes for the data directory's secret key, with which the node signs some messages
-     * (node_identity.h).  They are used only if the directory has no key yet. */
-    unsigned char secret[DIRECTORY_KEY_SIZE];
     bool pre_vote, check_quorum;
 };
 

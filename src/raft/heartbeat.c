@@ -28,6 +28,8 @@ void heartbeat_all(struct raft *r, bool to_witnesses)
         struct raft_msg *msg = raft_message(r, RAFT_HEARTBEAT, r->slot_id[i]);
         msg->heartbeat.commit = commit_term > 0 ? r->commit : 0;
         msg->heartbeat.commit_term = commit_term;
+        if (i < r->members.n && r->members.at[i].incarnation != 0)
+            msg->heartbeat.match = r->progress[i].match;
         msg->heartbeat.round = r->round;
         msg->heartbeat.fewer_copies = r->fewer_copies;
         msg->heartbeat.bypassed = witness_bypasses(r, i);

@@ -268,6 +268,9 @@ struct raft_msg {
         struct {
             raft_index commit;
             raft_term commit_term;
+            /* The follower has acknowledged the log up to this index in this term.  If it has less,
+             * it has lost data.  0 if the configuration does not record its incarnation. */
+            raft_index match;
             /* The number of this round of heartbeats, which the reply echoes.  The number grows
              * with each round, and starts over only when the server restarts. */
             uint64_t round;

@@ -35,9 +35,5 @@ struct meta_put {
 /* This row of the log's `meta` table names an entry that the continuous backup had, and this node
  * lacked while it had no leader: "CLUSTER TERM INDEX", with the cluster's id in hexadecimal. */
 #define BACKUP_END_ROW "backup_end"
-/* This row of the log's `meta` table holds the data directory's secret key, as DIRECTORY_KEY_SIZE
- * bytes in hexadecimal.  A follower uses the key to sign its acknowledgements of log entries
- * (lost_writes.h). */
-#define DIRECTORY_KEY_ROW "receipt_key"
 
 #endif

@@ -18,8 +18,8 @@ enum {
     LOG_VERSION_NEWEST = 9,
     STATE_VERSION_OLDEST = 9,
     STATE_VERSION_NEWEST = 9,
-    FRAME_VERSION_OLDEST = 9,
-    FRAME_VERSION_NEWEST = 9,
+    FRAME_VERSION_OLDEST = 10,
+    FRAME_VERSION_NEWEST = 10,
     /* The "row stream" is the format of backups and snapshots.  Every release must be able to
      * restore the backups of all earlier releases, so ROW_STREAM_VERSION_OLDEST never rises. */
     ROW_STREAM_VERSION_OLDEST = 1,

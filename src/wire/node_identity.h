@@ -8,14 +8,6 @@
 
 /* The size in bytes of an incarnation. */
 enum { INCARNATION_SIZE = 16 };
-/* The size of a data directory's secret key.  The node signs messages with this key for two
- * purposes:
- *   - To detect that its disk has lost writes (lost_writes.c).  For example, a peer sends back the
- *     node's own signed statement "I have stored the log up to index 90", but the log now ends at
- *     80.
- *   - To detect a second process on a copy of the directory (attestation.h).  Only such a process
- * can sign with the same key. */
-enum { DIRECTORY_KEY_SIZE = 16 };
 
 /* Truncates `incarnation` to 64 bits for the Raft core.  The result is never 0. */
 raft_incarnation raft_incarnation_of(const unsigned char incarnation[INCARNATION_SIZE]);

@@ -352,7 +352,6 @@ static void start(struct cluster *cluster, uint32_t i)
     snprintf(config.http_addr, sizeof config.http_addr, "http.test:%u", 8000 + i);
     memcpy(config.members, member->joined ? member->initial : cluster->peers,
            config.n_members * sizeof config.members[0]);
-    memcpy(config.secret, config.identity.incarnation, sizeof config.secret);
     if (cluster->options.configure != NULL)
         cluster->options.configure(&config);
     struct node_host host = { .now_ms = now_ms,

@@ -525,9 +525,6 @@ static void fill_other_small(struct hostile *h, struct frame *frame)
         frame->snapshot_read.file = one_in(h, 4) ? 1 + about(h, 2) / 2 : h->file + (h->file == 0);
         frame->snapshot_read.offset = one_in(h, 2) ? 0 : about(h, 10000);
         frame->snapshot_read.size = 1 + (uint32_t)hostile_random(h, SNAPSHOT_CHUNK_MAX);
-    } else if (frame->type == FRAME_ACKNOWLEDGED) {
-        frame->acknowledged.term = a_term(h);
-        frame->acknowledged.index = 1 + about(h, h->last) / 2;
     } else if (frame->type == FRAME_REPORT) {
         frame->report.space.free_bytes = about(h, 100000);
         frame->report.space.charge_limit = about(h, 100000);

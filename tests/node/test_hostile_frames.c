@@ -79,27 +79,6 @@ static void set_log_level(void)
 
 TEST_SETTINGS(.before_all = set_log_level, .length_variable = "HOLDFAST_HOSTILE_SEEDS");
 
-/* It sends the frame that a leader sends to a member that has lost acknowledged writes. */
-TEST(a_peer_cannot_convince_a_node_that_it_lost_acknowledged_writes)
-{
-    set_up(1);
-    ck_assert_int_eq(put(leader, 10000), OK);
-    uint32_t victim = (leader + 2) % N;
-    for (raft_term term = term_of(victim); term < 1000000; term *= 10) {
-        struct frame frame = { .type = FRAME_ACKNOWLEDGED, .request = term };
-        frame.acknowledged.term = term;
-        frame.acknowledged.index = 1000000;
-        cluster_inject_frame(cluster, evil, victim, frame_encode(&frame));
-        cluster_run(cluster, 50);
-        ck_assert_ptr_null(cluster_refused(cluster, victim));
-    }
-    cluster_crash(cluster, victim, 0);
-    cluster_restart(cluster, victim);
-    ck_assert_ptr_null(cluster_refused(cluster, victim));
-    must_serve();
-    cluster_free(cluster);
-}
-
 /* A node that has no leader asks all others; it is removed only if more than one says so. */
 TEST(one_member_cannot_convince_a_node_that_it_was_removed)
 {

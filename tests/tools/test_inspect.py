@@ -226,7 +226,6 @@ class Inspect(NodeWithKeys):
         status = wait_for("all is on the disk", lambda: self.on_disk(self.node))
         log, state = lines("inspect", "meta", self.where)
         self.assertEqual((log["environment"], log["rows"]["name"]), ("log", self.node.name))
-        self.assertEqual(log["rows"]["receipt_key"], "(secret)")
         self.assertEqual(log["last_index"], status["log_last_index"])
         self.assertEqual(state["rows"]["digest"], status["digest"])
         self.assertEqual(state["keys"], self.status["keys"])

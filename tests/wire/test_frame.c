@@ -85,6 +85,7 @@ TEST(raft_messages_keep_their_fields)
         case RAFT_HEARTBEAT:
             ck_assert_uint_eq(got->heartbeat.commit, sent->heartbeat.commit);
             ck_assert_uint_eq(got->heartbeat.commit_term, sent->heartbeat.commit_term);
+            ck_assert_uint_eq(got->heartbeat.match, sent->heartbeat.match);
             ck_assert_uint_eq(got->heartbeat.round, sent->heartbeat.round);
             ck_assert_uint_eq(got->heartbeat.pong, sent->heartbeat.pong);
             ck_assert_uint_eq(got->heartbeat.behind_ms, sent->heartbeat.behind_ms);
@@ -142,12 +143,10 @@ TEST(non_raft_frames_keep_their_fields)
     ck_assert(back[15].digest.undecided);
     ck_assert_int_eq(back[16].digest_reply.status, DIGEST_KNOWN);
     ck_assert_uint_eq(back[16].digest_reply.digest, UINT64_MAX);
-    ck_assert_uint_eq(back[17].acknowledged.term, 9);
-    ck_assert_uint_eq(back[17].acknowledged.index, 103);
-    ck_assert_uint_eq(back[18].report.space.free_bytes, 1 << 20);
-    ck_assert_uint_eq(back[18].report.space.charge_limit, UINT64_C(5) << 32);
-    ck_assert_uint_eq(back[18].report.space.entry_bytes, 70000);
-    ck_assert_uint_eq(back[18].report.space.wanted_bytes, 103);
+    ck_assert_uint_eq(back[17].report.space.free_bytes, 1 << 20);
+    ck_assert_uint_eq(back[17].report.space.charge_limit, UINT64_C(5) << 32);
+    ck_assert_uint_eq(back[17].report.space.entry_bytes, 70000);
+    ck_assert_uint_eq(back[17].report.space.wanted_bytes, 103);
     for (int i = SAMPLE_RAFT_FRAMES; i < SAMPLE_FRAMES; i++)
         blob_unref(blobs[i]);
     samples_fini(&samples);
@@ -382,9 +381,9 @@ static const char *const GOLDEN[SAMPLE_FRAMES] = {
     "000000000000006608610600000000000000",
     "eca00ecc0b175a195000000001000000000000000000000004000000000000000100000000000000"
     "0200000000000000090000000000000064000000000000005a000000000000000600000000000000",
-    "65accc8682f646315c00000001000000000000000000000005000000000000000100000000000000"
-    "02000000000000000900000000000000630000000000000007000000000000003930000000000000"
-    "4d0000000000000028000000",
+    "ced33bae6d6dfc826400000001000000000000000000000005000000000000000100000000000000"
+    "02000000000000000900000000000000630000000000000007000000000000006200000000000000"
+    "39300000000000004d0000000000000028000000",
     "35cde7e0d0d3af5e4c00000001000000000000000000000006000000000000000100000000000000"
     "0200000000000000090000000000000039300000000000004e0000000000000096000000",
     "6ccebe8d7ea9db6d3800000001000000000000000000000007000000000000000100000000000000"
@@ -412,15 +411,14 @@ static const char *const GOLDEN[SAMPLE_FRAMES] = {
     "6d0ead54e1da5ee24000000008000000040000000000000009000000000000006700000000000000"
     "6300000000000000efcdab89674523010100000000000000",
     "c30d214af9f73ce2280000000f00000004000000000000000100000000000000ffffffffffffffff",
-    "6c987c15c6a5dce62800000010000000000000000000000009000000000000006700000000000000",
-    "80d0846ded780f156600000011000000000000000000000000000000050000000000100000000000"
+    "5f0c3181cf2c42216600000010000000000000000000000000000000050000000000100000000000"
     "70110100000000006700000000000000000000000000000000000000000000000000000000000000"
     "00000000000000000000000000000000000000000000",
-    "554c6250e589c03b7e00000011000000050000000000000000000000000000000000000000000000"
+    "1c8427d9b8bfef8c7e00000010000000050000000000000000000000000000000000000000000000"
     "00000000000000000000000000000000800200000301020fd007000064010a000000000000006700"
     "00000000000009000000000000004d00000000000000070000000000000096000000080000000000"
     "0000905f0100",
-    "297152820afb62eb38000000120000000500000000000000198d770ba20100001b8d770ba2010000"
+    "4e48a95249c41ef138000000110000000500000000000000198d770ba20100001b8d770ba2010000"
     "60ea0000000000000700000000000000",
     "fba3095cc29df8f44700000002000000060000000000000000000000010000000000000000000000"
     "61207472616365206964206f662031367370616e20696438636f6d6d616e64",
@@ -437,7 +435,7 @@ _Static_assert(HEALTH_COUNT == 11 && DEGRADATIONS == 3 && MEMBERS_MAX == 16 &&
                    RAFT_BATCH_MAX == 1024 && CHANGE_WHY_MAX == 400 &&
                    SNAPSHOT_CHUNK_MAX == 1024 * 1024 && PEER_BODY_MAX == 12 * 1024 * 1024,
                "the previous release would refuse such frames");
-_Static_assert(FRAME_VERSION_NEWEST > 9 || FRAME_TYPE_LAST == 18,
+_Static_assert(FRAME_VERSION_NEWEST > 10 || FRAME_TYPE_LAST == 17,
                "a new type needs a new frame version");
 
 TEST(frames_match_the_golden_bytes)

@@ -825,8 +825,8 @@ TEST(results_and_identities_match_the_golden_bytes)
     struct envelope envelope = sample_envelope();
     envelope_encode(&envelope, bytes);
     expect_hex(slice_of(bytes, ENVELOPE_SIZE),
-               "484f4c4446415354090002000300000088776655443322110100000000000000ffffffffffffffff"
-               "f0f1f2f3f4f5f6f7f8f9fafbfcfdfeff51fe88ef9908de93");
+               "484f4c44464153540a0002000300000088776655443322110100000000000000ffffffffffffffff"
+               "f0f1f2f3f4f5f6f7f8f9fafbfcfdfeff53cb325896a6d570");
 
     ck_assert_uint_eq(id_of_address("localhost:9001"), UINT64_C(0x3aebbdfe4de41190));
     ck_assert_uint_eq(cluster_id_of((raft_id[]){ 1, 2, 3 }, 3), UINT64_C(0x7c68b4906e7ea780));

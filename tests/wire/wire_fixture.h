@@ -182,7 +182,7 @@ static inline struct command_result sample_result(struct kv_result results[SAMPL
     };
 }
 
-enum { SAMPLE_FRAMES = 24, SAMPLE_RAFT_FRAMES = 8, SAMPLE_RECORDS = 3 };
+enum { SAMPLE_FRAMES = 23, SAMPLE_RAFT_FRAMES = 8, SAMPLE_RECORDS = 3 };
 
 /* One frame of every type and every Raft message; `records` become the append's and are to be
  * released by the caller, as is `result`. */
@@ -236,6 +236,7 @@ static inline void sample_raft_frames(struct samples *samples)
     frames[4] = sample_msg(RAFT_HEARTBEAT);
     frames[4].raft.msg.heartbeat.commit = 99;
     frames[4].raft.msg.heartbeat.commit_term = 7;
+    frames[4].raft.msg.heartbeat.match = 98;
     frames[4].raft.msg.heartbeat.round = 12345;
     frames[4].raft.msg.heartbeat.pong = 77;
     frames[4].raft.msg.heartbeat.behind_ms = 40;
@@ -297,31 +298,28 @@ static inline void samples_init(struct samples *samples)
     frames[16] = (struct frame){ .type = FRAME_DIGEST_REPLY, .request = 4 };
     frames[16].digest_reply.status = DIGEST_KNOWN;
     frames[16].digest_reply.digest = UINT64_MAX;
-    frames[17] = (struct frame){ .type = FRAME_ACKNOWLEDGED };
-    frames[17].acknowledged.term = 9;
-    frames[17].acknowledged.index = 103;
-    frames[18] = (struct frame){ .type = FRAME_REPORT };
-    frames[18].report.space = (struct space_report){ UINT64_C(5) << 32, 1 << 20, 70000, 103 };
-    frames[19] = (struct frame){ .type = FRAME_REPORT, .request = 5 };
-    frames[19].report.write_ms = 2000;
-    frames[19].report.pause_ms = 1500;
-    frames[19].report.priority = 100;
-    frames[19].report.chosen_leader_term = 10;
-    frames[19].report.witness = true;
-    frames[19].report.mark = (struct raft_position){ 103, 9 };
-    frames[19].report.roster_checksum = 77;
-    frames[19].report.health = HEALTH_FULL;
-    frames[19].report.measured = (struct measurements){ 640, 1, 2, { 7, 8 }, { 150, 90000 } };
-    frames[20] = (struct frame){ .type = FRAME_REPORT_REPLY, .request = 5 };
-    frames[20].report_reply.wall_ms = 1795488714009;
-    frames[20].report_reply.cluster = (struct clock_reading){ 1795488714011, 60000, 7 };
-    frames[21] = (struct frame){ .type = FRAME_FORWARD, .request = 6 };
-    frames[21].forward.command = slice_text("command");
-    frames[21].forward.trace = slice_text("a trace id of 16span id8");
-    frames[22] = sample_msg(RAFT_MARK);
-    frames[22].raft.msg.mark.index = 100;
-    frames[23] = sample_msg(RAFT_COMMIT);
-    frames[23].raft.msg.commit.index = 100;
+    frames[17] = (struct frame){ .type = FRAME_REPORT };
+    frames[17].report.space = (struct space_report){ UINT64_C(5) << 32, 1 << 20, 70000, 103 };
+    frames[18] = (struct frame){ .type = FRAME_REPORT, .request = 5 };
+    frames[18].report.write_ms = 2000;
+    frames[18].report.pause_ms = 1500;
+    frames[18].report.priority = 100;
+    frames[18].report.chosen_leader_term = 10;
+    frames[18].report.witness = true;
+    frames[18].report.mark = (struct raft_position){ 103, 9 };
+    frames[18].report.roster_checksum = 77;
+    frames[18].report.health = HEALTH_FULL;
+    frames[18].report.measured = (struct measurements){ 640, 1, 2, { 7, 8 }, { 150, 90000 } };
+    frames[19] = (struct frame){ .type = FRAME_REPORT_REPLY, .request = 5 };
+    frames[19].report_reply.wall_ms = 1795488714009;
+    frames[19].report_reply.cluster = (struct clock_reading){ 1795488714011, 60000, 7 };
+    frames[20] = (struct frame){ .type = FRAME_FORWARD, .request = 6 };
+    frames[20].forward.command = slice_text("command");
+    frames[20].forward.trace = slice_text("a trace id of 16span id8");
+    frames[21] = sample_msg(RAFT_MARK);
+    frames[21].raft.msg.mark.index = 100;
+    frames[22] = sample_msg(RAFT_COMMIT);
+    frames[22].raft.msg.commit.index = 100;
 }
 
 static inline void samples_fini(struct samples *samples)

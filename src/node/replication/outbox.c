@@ -9,7 +9,6 @@
 #include <base/blob.h>
 #include <base/panic.h>
 #include <base/slice.h>
-#include <node/identity/lost_writes.h>
 #include <node/log/leader_promise.h>
 #include <node/log/log_writer.h>
 #include <node/shared/peers.h>
@@ -193,8 +192,6 @@ static void send_now(struct node *node, const struct raft_msg *msg)
     struct frame frame = { .type = FRAME_RAFT, .raft.msg = *msg };
     cap_promise(node, &frame.raft.msg);
     peers_send(node, msg->to, lane_of(msg->type), &frame);
-    if (msg->type == RAFT_APPEND_REPLY)
-        receipt_send(node, msg);
 }
 
 /* Returns true if the term has changed while `msg` was waiting to be sent, so that `msg` should be

@@ -100,6 +100,7 @@ struct node {
     /* ---- what this node knows of the leader */
 
     raft_index leader_commit; /* The commit index that the leader has last reported. */
+    bool has_lost_writes;     /* True while the node records that loss, before it stops. */
     /* When the leader's last heartbeat or append arrived, or 0 if none has. */
     uint64_t leader_contact_ms;
     uint64_t leader_lost_ms; /* The time at which `leader` last became 0, or 0 if it never did. */
@@ -225,7 +226,6 @@ struct node {
     struct retention *retention;
     struct promise *promise;
     struct probation *probation;
-    struct receipts *receipts;
     struct promotion *promotion;
     struct split *split;
     struct survivors *survivors;

@@ -92,15 +92,6 @@ struct peer {
         bool confirms;
     } digest;
 
-    /* On the leader, the peer's newest receipt, for the log entries up to `index` (lost_writes.c).
-     * `proof` is the peer's signature of `term` and `index`.  `term` is 0 if there is no
-     * receipt. */
-    struct {
-        raft_term term;
-        raft_index index;
-        uint64_t proof;
-    } receipt;
-
     /* The peer's last status report.  `report.pause_ms` is how long the peer expects to stall on
      * disk reads, and this node waits that much longer for the peer.  A failed connection resets
      * `report.pause_ms` to 0, because the peer is then lost, not merely stalled. */
@@ -187,7 +178,7 @@ void peers_send(struct node *node, raft_id to, enum lane lane, const struct fram
 /* Returns the state of the connections to and from a peer, or zeros if the peer is unknown. */
 struct link_status peers_link_status(const struct node *node, raft_id id);
 /* Sends an empty message, only to make the peer check this node's identity.  The peer objects if it
- * knows that this node was removed, or that this node has lost acknowledged writes. */
+ * knows that this node was removed or replaced. */
 void peers_greet(struct node *node, raft_id to);
 void peers_greet_all(struct node *node);
 

@@ -94,7 +94,6 @@ static void take_settings(struct process *process)
     config->pre_vote = true;
     config->check_quorum = true;
     random_bytes(&config->seed, sizeof config->seed);
-    random_bytes(config->secret, sizeof config->secret);
 }
 
 /* Loads the member addresses that were stored with the node's identity.  They are needed if the

@@ -7,9 +7,7 @@
  * removed at the very end, so its presence shows that a creation was interrupted. */
 #include <storage/datadir/create.h>
 
-#include <base/encoding/hex.h>
 #include <base/encoding/text.h>
-#include <base/os/random.h>
 #include <base/os/shortage.h>
 #include <base/progress_report.h>
 #include <base/slice.h>
@@ -48,18 +46,6 @@ static void put_rows(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *r
         lmdb_txn_put_meta(txn, dbi, &rows[i]);
 }
 
-/* Generates the data directory's secret key.  If two processes run on copies of one directory, they
- * detect that by exchanging messages signed with this key (attestation.h).  The key is written when
- * the directory is created, so that even a copy made before the node's first start contains it. */
-static void write_directory_key(struct lmdb_txn *txn, MDB_dbi meta)
-{
-    unsigned char key[DIRECTORY_KEY_SIZE];
-    struct meta_put row = { .key = DIRECTORY_KEY_ROW };
-    random_bytes(key, sizeof key);
-    hex_encode(slice_of(key, sizeof key), row.text);
-    lmdb_txn_put_meta(txn, meta, &row);
-}
-
 static void write_log(struct lmdb_txn *txn, const struct creation *creation)
 {
     struct meta_put rows[IDENTITY_ROWS + VOTE_ROWS], base[BASE_ROWS];
@@ -69,7 +55,6 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
     MDB_dbi entries = lmdb_txn_database(txn, "log", MDB_CREATE);
     MDB_dbi meta = lmdb_txn_database(txn, "meta", MDB_CREATE);
     put_rows(txn, meta, rows, IDENTITY_ROWS + VOTE_ROWS);
-    write_directory_key(txn, meta);
     if (creation->info.index > 0)
         put_rows(txn, meta, base, BASE_ROWS);
     if (creation->identity->witness) {

@@ -28,8 +28,6 @@ static bool on_row(void *arg, struct slice key, struct slice text)
 {
     struct meta_print *print = arg;
     FILE *out = print->inspect->out;
-    if (slice_equal(key, slice_text(DIRECTORY_KEY_ROW)))
-        text = slice_text("(secret)"); /* People paste this output into bug reports. */
     if (print->inspect->json) {
         char name[META_KEY_MAX + 1];
         snprintf(name, sizeof name, "%.*s", key.size < META_KEY_MAX ? (int)key.size : META_KEY_MAX,

@@ -33,7 +33,6 @@ enum {
     OPEN_REPLY_HEADER_SIZE = 80,
     CHUNK_HEADER_SIZE = 24,
     CHANGE_HEADER_SIZE = 40,
-    ACKNOWLEDGED_SIZE = 16,
     REPORT_HEADER_SIZE = 78,
     REPORT_PEER_SIZE = 12,
     REPORT_REPLY_HEADER_SIZE = 32,
@@ -360,8 +359,6 @@ static size_t checked_body_size(const struct frame *frame)
         return DIGEST_SIZE;
     case FRAME_DIGEST_REPLY:
         return DIGEST_REPLY_SIZE;
-    case FRAME_ACKNOWLEDGED:
-        return ACKNOWLEDGED_SIZE;
     }
     assert_failed(__FILE__, __LINE__, "frame->type is valid");
 }
@@ -465,10 +462,6 @@ static void write_body(struct writer *writer, const struct frame *frame)
         write_zeros(writer, 7);
         write_u64(writer,
                   frame->digest_reply.status == DIGEST_KNOWN ? frame->digest_reply.digest : 0);
-        return;
-    case FRAME_ACKNOWLEDGED:
-        write_u64(writer, frame->acknowledged.term);
-        write_u64(writer, frame->acknowledged.index);
         return;
     case FRAME_REPORT_REPLY:
         write_u64(writer, frame->report_reply.wall_ms);
@@ -626,10 +619,6 @@ static bool read_body(struct reader *reader, struct frame_scratch *scratch, stru
         return read_digest(reader, out);
     case FRAME_DIGEST_REPLY:
         return read_digest_reply(reader, out);
-    case FRAME_ACKNOWLEDGED:
-        out->acknowledged.term = read_u64(reader);
-        out->acknowledged.index = read_u64(reader);
-        return out->acknowledged.term > 0 && out->acknowledged.index > 0;
     case FRAME_REPORT_REPLY:
         out->report_reply.wall_ms = read_u64(reader);
         out->report_reply.cluster.time_ms = read_u64(reader);

@@ -36,17 +36,11 @@ enum frame_type {
     FRAME_CHANGE = 13, /* A follower forwards a change of the membership to the leader. */
     FRAME_CHANGE_REPLY = 14,
     FRAME_DIGEST_REPLY = 15,
-    /* Lets a follower detect that its disk has lost acknowledged writes.  The follower sends the
-     * leader a receipt such as "I have stored the log up to index 90", signed with the follower's
-     * secret key against forgery.  The leader later sends the receipt back in a frame of the same
-     * type, for example when the follower restarts.  If the follower's log now ends at 80, its disk
-     * has lost writes. */
-    FRAME_ACKNOWLEDGED = 16,
     /* Each member regularly reports its health and its free space to the others. */
-    FRAME_REPORT = 17,
+    FRAME_REPORT = 16,
     /* Answers a FRAME_REPORT whose `request` field is not 0.  The report's sender uses the reply to
      * measure the round trip, and to compare the two nodes' clocks. */
-    FRAME_REPORT_REPLY = 18,
+    FRAME_REPORT_REPLY = 17,
 };
 enum { FRAME_TYPE_LAST = FRAME_REPORT_REPLY };
 
@@ -68,19 +62,14 @@ struct clock_reading {
     raft_term term;    /* Of the leader from which the time comes, or 0 if it comes from none. */
 };
 
-/* One decoded message between nodes.  `type` says which member of the second union below is
+/* One decoded message between nodes.  `type` says which member of the union below is
  * valid. */
 struct frame {
     enum frame_type type;
     /* The sender's incarnation.  It is not encoded: the receiver copies it from the envelope. */
     raft_incarnation incarnation;
-    union {
-        /* A number that the sender chooses and the reply repeats.  FRAME_RAFT does not use it. */
-        uint64_t request;
-        /* A follower's signature on a FRAME_ACKNOWLEDGED: a hash of the acknowledged log index, the
-         * term, and a secret that only the follower knows (lost_writes.c). */
-        uint64_t proof;
-    };
+    /* A number that the sender chooses and the reply repeats.  FRAME_RAFT does not use it. */
+    uint64_t request;
     union {
         struct {
             struct raft_msg msg;
@@ -189,10 +178,6 @@ struct frame {
             enum digest_status status;
             uint64_t digest; /* The digest is 0 unless `status` is DIGEST_KNOWN. */
         } digest_reply;
-        struct {
-            raft_term term;
-            raft_index index;
-        } acknowledged;
         struct member_report report;
         struct {
             uint64_t wall_ms;

@@ -38,7 +38,7 @@ static const struct {
     [RAFT_VOTE_REPLY] = { 2, 8, FLAG_PRE | FLAG_GRANTED | FLAG_WITNESS },
     [RAFT_APPEND] = { 3, APPEND_FIELDS_SIZE, 0 },
     [RAFT_APPEND_REPLY] = { 4, 24, FLAG_OK },
-    [RAFT_HEARTBEAT] = { 5, 36, FLAG_FEWER_COPIES | FLAG_BYPASSED },
+    [RAFT_HEARTBEAT] = { 5, 44, FLAG_FEWER_COPIES | FLAG_BYPASSED },
     [RAFT_HEARTBEAT_REPLY] = { 6, 20, 0 },
     [RAFT_TIMEOUT_NOW] = { 7, 0, 0 },
     [RAFT_SNAPSHOT] = { 8, 16, 0 },
@@ -119,6 +119,7 @@ static void write_fields(struct writer *writer, const struct raft_msg *msg)
     case RAFT_HEARTBEAT:
         write_u64(writer, msg->heartbeat.commit);
         write_u64(writer, msg->heartbeat.commit_term);
+        write_u64(writer, msg->heartbeat.match);
         write_u64(writer, msg->heartbeat.round);
         write_u64(writer, msg->heartbeat.pong);
         write_u32(writer, msg->heartbeat.behind_ms);
@@ -209,6 +210,7 @@ static void read_fields(struct reader *reader, uint8_t flags, struct raft_msg *m
     case RAFT_HEARTBEAT:
         msg->heartbeat.commit = read_u64(reader);
         msg->heartbeat.commit_term = read_u64(reader);
+        msg->heartbeat.match = read_u64(reader);
         msg->heartbeat.round = read_u64(reader);
         msg->heartbeat.pong = read_u64(reader);
         msg->heartbeat.behind_ms = read_u32(reader);

@@ -146,7 +146,7 @@ class Changes(unittest.TestCase):
         with (
             Cluster(2, witness=True, environment=PATIENT) as cluster,
             cluster.client() as db,
-        ):  # receipts last for a term
+        ):  # only the leader of that term knows
             witness, (_, follower) = cluster.witness, wait_redundant(cluster)
             witness.stop()
             shutil.copytree(witness.data, witness.data + ".copy")

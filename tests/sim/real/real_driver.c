@@ -340,7 +340,6 @@ static struct node_config config_of(struct real_world *w, uint32_t i)
     real_store_configure(w, &config);
     snprintf(config.http_addr, sizeof config.http_addr, "http.sim:%u", 8000 + i);
     memcpy(config.members, w->peers, o->first * sizeof config.members[0]);
-    memcpy(config.secret, config.identity.incarnation, sizeof config.secret);
     return config;
 }
 
