@@ -238,7 +238,7 @@ static void confirm_token(struct op *op)
      * a token that is no longer valid. */
     if (saw_latest_state(op))
         op->credential.is_confirmed = true;
-    /* A watch never waits for the latest state, because it must be able to start during an
+    /* A watch need not have seen the latest state, because it must be able to start during an
      * election.  Set `is_confirmed` anyway, or a change of the user's password would cut the watch
      * off.  The node still checks that the client's user or token exists and has permission. */
     if (op->type == OP_WATCH)

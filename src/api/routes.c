@@ -403,6 +403,8 @@ static void route_admitted(struct call *call)
 static void admit_again(struct call *call)
 {
     struct problem problem;
+    if (call_op_failed(call))
+        return;
     if (call_admit_again(call, &problem))
         route_admitted(call);
     else
@@ -412,17 +414,6 @@ static void admit_again(struct call *call)
 static bool is_stream(const struct call *call)
 {
     return call->route != NULL && (call->route->handle == watch_get || etcd_is_stream(call));
-}
-
-static void admit(struct call *call, bool origin_ok, struct problem *problem)
-{
-    bool is_admitted = call_admit(call, origin_ok, problem);
-    if (origin_ok && call_depends_on_auth_switch(call, is_stream(call)))
-        call_await_auth_switch(call, admit_again);
-    else if (is_admitted)
-        route_admitted(call);
-    else
-        call_fail(call, problem);
 }
 
 void route_request(struct call *call)
@@ -441,8 +432,10 @@ void route_request(struct call *call)
                       "this node is stopping and does not accept new requests");
     else if (origin_ok && !from_node && is_preflight(call))
         call_reply(call, 204, NULL, (struct slice){ 0 });
-    else if (from_node)
-        route_admitted(call);
+    else if (!from_node && !call_admit(call, origin_ok, &problem))
+        call_fail(call, &problem);
+    else if (!from_node && is_stream(call) && call_has_ignored_token(call))
+        call_await_auth_switch(call, admit_again);
     else
-        admit(call, origin_ok, &problem);
+        route_admitted(call);
 }

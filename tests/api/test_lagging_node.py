@@ -245,12 +245,19 @@ class LaggingNode(unittest.TestCase):
             self.etcd("Authenticate", name=b"root", password=b"pw"),
         )
 
-    def test_that_authentication_is_disabled(self):
-        known = self.prepare_auth()
+    def test_but_a_request_without_a_credential_causes_no_work_for_the_leader(self):
+        def rounds():
+            return self.follower.request("GET", "/stats").json()["raft"]["read_rounds"]
+
+        self.prepare_auth()
         call(self.leader, "AuthEnable", ROOT)
-        self.begin_lag()
-        call(self.leader, "AuthDisable", ROOT)
-        self.expect_accepted(*self.everyday_uses(None, *known))
+        self.cluster.wait_applied()
+        before = rounds()
+        self.cluster.token = None
+        for path in "/kv/k", "/watch?key=k":
+            self.assertEqual(ask(self.follower, "GET", path).status, 401)
+        self.cluster.token = ROOT
+        self.assertEqual(rounds(), before)
 
 
 if __name__ == "__main__":

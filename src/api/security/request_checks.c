@@ -396,23 +396,12 @@ bool call_admit(struct call *call, bool origin_ok, struct problem *problem)
     return false;
 }
 
-/* ---- Authentication that was just enabled or disabled at another node */
+/* ---- Authentication that was just enabled at another node */
 
-bool call_depends_on_auth_switch(struct call *call, bool is_stream)
+bool call_has_ignored_token(struct call *call)
 {
-    const struct api *api = call->worker->api;
-    if (api->config.admission == NULL || api->detached ||
-        admission_requires_auth(api->config.admission))
-        return false;
-    if (call->route == NULL || call->is_probe || call->route->needs == NEEDS_PROBE ||
-        is_public_route(call) || call->is_over_limit || call->has_wrong_credential)
-        return false;
-    bool is_health_check = call->route->needs == NEEDS_OPTIONAL && !is_etcd_call(call);
-    if (given_token(call) == NULL)
-        return call->op.credential.kind == CREDENTIAL_NONE && !is_health_check;
-    /* While authentication is off, the token is ignored.  If the node then denies an op,
-     * retry_with_credential reads the token, but a stream has lost its headers by then. */
-    return is_stream && call->op.credential.kind == CREDENTIAL_UNCHECKED && !call->is_anonymous;
+    return call->worker->api->config.admission != NULL && !call->is_anonymous &&
+           call->op.credential.kind == CREDENTIAL_UNCHECKED && given_token(call) != NULL;
 }
 
 void call_await_auth_switch(struct call *call, void (*finish)(struct call *))
@@ -424,10 +413,6 @@ void call_await_auth_switch(struct call *call, void (*finish)(struct call *))
 
 bool call_admit_again(struct call *call, struct problem *problem)
 {
-    /* If the node could not catch up, its own state decides. */
-    call->op.err = OK;
-    call->op.credential = (struct credential){ .kind = CREDENTIAL_UNCHECKED };
-    call->is_anonymous = false;
     bool identified = identify(call, problem) || admit_anonymous(call);
     call_set_client(call);
     return identified;

@@ -19,10 +19,11 @@ struct call;
  * already in `problem`.  The request still counts against the rate limits.  The function then
  * returns false, and overwrites `problem` only if a rate limit is exceeded. */
 bool call_admit(struct call *call, bool origin_ok, struct problem *problem);
-/* Call after call_admit, whatever it has returned.  Returns true if the request would be refused
- * wrongly if this node has missed etcd's `auth enable` or `auth disable`.  The caller must then
- * catch up with call_await_auth_switch, and use the verdict of call_admit_again in `finish`. */
-bool call_depends_on_auth_switch(struct call *call, bool is_stream);
+/* Returns true if call_admit has not read the request's token, because authentication is off in
+ * this node's state.  If the node has only missed etcd's `auth enable`, it denies the request's op,
+ * and reads the token then.  But a stream has lost its headers by that time.  So a stream must
+ * first catch up with call_await_auth_switch, and ask call_admit_again in `finish`. */
+bool call_has_ignored_token(struct call *call);
 void call_await_auth_switch(struct call *call, void (*finish)(struct call *));
 /* Like call_admit, but does not count the request against the rate limits again. */
 bool call_admit_again(struct call *call, struct problem *problem);
