@@ -211,7 +211,7 @@ static void record_token_validity(struct call *call)
 
 static bool saw_latest_state(const struct op *completed)
 {
-    if (!op_is_read(completed) && !op_is_write(completed))
+    if ((!op_is_read(completed) && !op_is_write(completed)) || completed->read.resumed)
         return false;
     /* CONSISTENCY_AVAILABLE asks for a linearizable read, with a stale read as the fallback.  On a
      * fallback, the node changes the field to CONSISTENCY_STALE.  So if the field is unchanged, the

@@ -702,13 +702,14 @@ void call_explain_unverified(enum err err, const char *why, struct problem *prob
                 "this token or client certificate is unknown here, but may be new: %s", why);
 }
 
-/* Returns true if the node has not found the identity of `op`, and has given up on catching up. */
+/* Returns true if the node has put off its decision on the access of `op`, and has then given up on
+ * catching up. */
 static bool is_unverified(const struct op *op)
 {
     enum credential_kind kind = op->credential.kind;
     return (op->err == ERR_NO_LEADER || op->err == ERR_SHUTTING_DOWN) &&
            (kind == CREDENTIAL_TOKEN || kind == CREDENTIAL_CERTIFICATE) &&
-           op->read.stage == READ_AUTH_RECHECK && op->identity[0] == '\0';
+           op->read.stage == READ_AUTH_RECHECK;
 }
 
 void call_fail_op(struct call *call)
@@ -748,15 +749,20 @@ void call_fail_op(struct call *call)
             "start or reconnect that node; if it is lost or damaged, see holdfast doctor",
             "there is no leader: this node waits for %s, which has writes that this node lacks",
             call->node_status.waits_for);
-    if (op->err == ERR_NO_LEADER && call->parameters.consistency == CONSISTENCY_STALE &&
+    if (op->err == ERR_NO_LEADER && op->type == OP_BARRIER &&
+        call->parameters.consistency == CONSISTENCY_STALE &&
         op->credential.kind != CREDENTIAL_ROOT && call_auth_is_enabled(call))
         problem_set(&problem, op->err,
                     "use the root token; if there is none, restart this node with "
                     "--root-token-file=FILE",
                     "this node has no leader, and may be too far behind to verify this identity");
-    if (is_unverified(op))
+    if (is_unverified(op) && op->identity[0] == '\0')
         call_explain_unverified(
             op->err, fault != NULL ? fault->why : call_error_text(call, op->err), &problem);
+    else if (is_unverified(op) && op->why != NULL)
+        problem_set(&problem, op->err, "ask another node",
+                    "this node cannot catch up with a leader, and in its own state %s lacks %s",
+                    op->identity, op->why);
     /* ERR_NO_LEADER can also mean that this node has a fault, such as a damaged state.  In that
      * case, name the fault in the error, so that the client does not assume an ordinary election.
      * A fault may need an operator, and it blocks even stale reads. */

@@ -333,13 +333,6 @@ static enum consistency choose_consistency(const struct node *node, enum consist
     return catching_up ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
 }
 
-/* Returns false if the node has been without a leader for longer than an election takes.  Reads
- * then get what it has, because that is all that an operator can get. */
-static bool can_catch_up(const struct node *node)
-{
-    return node->leader != 0 || node_election_due_ms(node, node_now(node)) > 0;
-}
-
 void node_submit(struct node *node, struct op *op)
 {
     bool catching_up = node_is_catching_up(node);
@@ -350,7 +343,7 @@ void node_submit(struct node *node, struct op *op)
     op->elsewhere = false;
     if (op->type == OP_KEEPALIVE)
         leases_encode_keepalive(op);
-    if (op->read.consistency == CONSISTENCY_SERIALIZABLE && can_catch_up(node))
+    if (op->read.consistency == CONSISTENCY_SERIALIZABLE && node_can_catch_up(node))
         op->read.min_revision = max_u64(op->read.min_revision, node->confirmed_revision);
     op->read.consistency = choose_consistency(node, op->read.consistency, catching_up);
     if (refusal != OK)

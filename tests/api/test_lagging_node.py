@@ -236,6 +236,16 @@ class LaggingNode(unittest.TestCase):
             self.rest("GET", "/history?key=k&consistency=stale", token=token),
         )
 
+    def test_a_node_that_cannot_catch_up_says_so_until_it_gives_up(self):
+        self.prepare_auth()
+        call(self.leader, "AuthEnable", ROOT)
+        set_role(self.leader, "app")
+        headers = {"Authorization": "Bearer " + make_token(self.leader, "app", "app")["token"]}
+        self.begin_lag()
+        refusal = self.follower.request("GET", "/kv/k?consistency=stale", None, headers)
+        self.assertEqual(refusal.status, 503)
+        self.assertIn(b"in its own state app lacks read", refusal.body)
+
     def test_that_authentication_is_enabled(self):
         known = self.prepare_auth()
         self.begin_lag()

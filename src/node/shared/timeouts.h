@@ -40,6 +40,13 @@ static inline uint64_t node_election_due_ms(const struct node *node, uint64_t no
     return saturating_sub(node->leader_lost_ms + node_election_ms(node), now_ms);
 }
 
+/* Returns false if the node has been without a leader for longer than an election takes.  Stale
+ * reads then get what it has, because that is all that an operator can get. */
+static inline bool node_can_catch_up(const struct node *node)
+{
+    return node->leader != 0 || node_election_due_ms(node, node_now(node)) > 0;
+}
+
 /* Returns how long a node that cannot serve keeps the clients that are waiting on it.  Ordinary
  * interruptions, such as an election or catching up after a pause, take less time. */
 static inline uint64_t node_fault_grace_ms(const struct node *node)

@@ -414,9 +414,11 @@ static void submit_or_fail(struct call *call, bool good, const struct problem *p
     bool has_caught_up = call->op.type == OP_BARRIER;
     if (good)
         call_submit_member_change(call, on_changed);
+    else if (has_caught_up && call->op.err != OK)
+        call_fail_op(call);
     else if (!has_caught_up && (problem->err == ERR_NO_MEMBER || problem->err == ERR_MEMBER_EXISTS))
         call_catch_up_if_possible(call, call->finish);
-    else if (!has_caught_up || !call_op_failed(call))
+    else
         call_fail(call, problem);
 }
 

@@ -256,7 +256,8 @@ static bool may_be_refused_for_lag(const struct node *node, const struct op *op,
 {
     if (op->read.consistency != CONSISTENCY_STALE)
         return false;
-    return err == ERR_OUT_OF_RANGE || (err == ERR_FORBIDDEN && node->leader != 0);
+    return err == ERR_FORBIDDEN ? node->leader != 0
+                                : err == ERR_OUT_OF_RANGE && node_can_catch_up(node);
 }
 
 static void repeat_as_linearizable(struct node *node, struct op *op)
