@@ -146,7 +146,7 @@ static void on_left(struct call *call)
     if (call->op.write.result->otherwise)
         find_predecessor(call);
     else
-        waiter->done(call, LOCK_REMOVED);
+        waiter->done(call, LOCK_GAVE_UP);
 }
 
 static struct kv_op guard(struct slice key, enum kv_aspect aspect, enum kv_relation relation,

@@ -29,9 +29,8 @@
 
 enum lock_wait_result {
     LOCK_ACQUIRED,
-    /* The waiter is no longer in the queue.  Either the waiter deleted its own key when the wait
-     * timed out, or the key's lease ended, or a client deleted the key. */
-    LOCK_REMOVED,
+    LOCK_GAVE_UP, /* The wait has timed out, and the waiter has deleted its own key. */
+    LOCK_REMOVED, /* The lease of the waiter's key has ended, or a client has deleted the key. */
     /* The client has hung up (`call->hung_up`), or the server is at its connection limit and has
      * cancelled the request to free its connection for other clients. */
     LOCK_CANCELLED,

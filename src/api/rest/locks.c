@@ -58,6 +58,7 @@ enum {
 struct lock_request {
     struct lock_waiter waiter;
     struct slice value;
+    bool has_lost_place; /* The client's key or lease has ended while the client waited. */
     size_t n_read, n_oldest, oldest_max;
     /* The `n_oldest` oldest entries of the lock's queue, oldest first.  The first `waiter.limit`
      * entries hold the lock, and the others wait. */
@@ -119,18 +120,22 @@ static bool is_resumed(const struct call *call)
 
 static void reply_locked(struct call *call)
 {
+    const struct lock_request *lock = call->ctx;
     struct problem problem;
     struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED };
     failure.has_holder = call->op.type == OP_GET && call->op.err == OK;
     if (failure.has_holder)
         failure.holder = call->op.get.item.value;
     bool has_waited = call->parameters.wait_ms != 0 || is_resumed(call);
-    problem_set(&problem, ERR_LOCK_HELD,
-                has_waited ? "wait for it again" : "wait for it with ?wait=30s",
-                (call->replayed || is_resumed(call)) && !failure.has_holder
-                    ? "this request has lost its place in the queue; begin again without ?resume=, "
-                      "and with a new Idempotency-Key"
-                    : "another client holds the lock, or is ahead in the queue");
+    if (lock->has_lost_place)
+        problem_set(&problem, ERR_LOCK_HELD,
+                    "begin again, without ?resume= and with a new Idempotency-Key",
+                    "this request has lost its place in the queue, because its lease has ended or "
+                    "its key was deleted");
+    else
+        problem_set(&problem, ERR_LOCK_HELD,
+                    has_waited ? "wait for it again" : "wait for it with ?wait=30s",
+                    "another client holds the lock, or is ahead in the queue");
     call_fail_with(call, &failure);
 }
 
@@ -168,7 +173,9 @@ static bool end_unshared_lease(struct call *call)
 
 static void fail(struct call *call)
 {
-    if (call->op.err == ERR_NO_LEASE || call->op.err == ERR_KEY_NOT_FOUND) {
+    struct lock_request *lock = call->ctx;
+    lock->has_lost_place = call->op.err == ERR_NO_LEASE || call->op.err == ERR_KEY_NOT_FOUND;
+    if (lock->has_lost_place) {
         refuse(call);
     } else {
         end_unshared_lease(call);
@@ -229,10 +236,12 @@ static void reply_acquired(struct call *call)
 
 static void on_waited(struct call *call, enum lock_wait_result result)
 {
-    const struct lock_waiter *waiter = call->ctx;
+    struct lock_request *lock = call->ctx;
+    const struct lock_waiter *waiter = &lock->waiter;
+    lock->has_lost_place = result == LOCK_REMOVED;
     if (result == LOCK_ACQUIRED)
         reply_acquired(call);
-    else if (result == LOCK_REMOVED)
+    else if (result == LOCK_GAVE_UP || result == LOCK_REMOVED)
         call_write(call, command_encode_end_unused_lease(waiter->lease), refuse);
     else if (result == LOCK_STILL_QUEUED)
         call_reply_still_waiting(call, waiter->lease);

@@ -109,7 +109,9 @@ class Locks(SharedCluster):
             waiter = self.send(node, f"/locks/{name}?ttl=1h&wait=5m{query}", {})
             entry = max(node.request("GET", f"/kv?prefix={name}/").json()["kvs"], key=lambda kv: kv["revision"])
             self.assertEqual(node.request("DELETE", f"/leases/{entry['lease']}").status, 200)
-            self.assertEqual(json.load(waiter.getresponse())["error"]["code"], "locked")
+            error = json.load(waiter.getresponse())["error"]
+            self.assertEqual(error["code"], "locked")
+            self.assertIn("its lease has ended", error["message"])
         for holder in holders:
             self.assertEqual(release(node, name, holder).status, 200)
 
