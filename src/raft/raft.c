@@ -27,7 +27,8 @@
 #include <string.h>
 
 /* The outbox must hold all messages that one event can produce, which are at most:
- *   - for each other server, a heartbeat, and either APPENDS_PER_EVENT appends or a RAFT_COMMIT;
+ *   - for each other server, a heartbeat, and either APPENDS_PER_EVENT appends or a RAFT_COMMIT
+ *     (the appends carry the commit index);
  *   - APPENDS_PER_EVENT more appends to the server that has just replied;
  *   - one reply, either to another server or to this server itself (which acknowledges its own
  *     vote and entries by message);

@@ -41,7 +41,7 @@ const struct metric metrics_table[] = {
         "Batches of writes proposed."),
     ROW("raft", "reads", "reads_total", COUNTER, ONE, node.reads, "Linearizable reads."),
     ROW("raft", "read_rounds", "read_rounds_total", COUNTER, ONE, node.read_rounds,
-        "Rounds of heartbeats that confirmed reads."),
+        "Requests of this node for a read index."),
     ROW("raft", "forwarded_out", "forwarded_out_total", COUNTER, ONE, node.forwarded_out,
         "Writes forwarded to the leader."),
     ROW("raft", "forwarded_in", "forwarded_in_total", COUNTER, ONE, node.forwarded_in,

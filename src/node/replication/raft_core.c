@@ -205,7 +205,8 @@ static struct log_job *prepare_write(struct node *node, const struct source *sou
 /* ---- passing one event to the Raft core */
 
 /* Queues the messages of the Raft core's last update, which leave at the end of the event loop's
- * iteration.  But if there are new entries among them, all leave at once. */
+ * iteration.  If there are entries among them, all leave at once, so that the followers' flushes
+ * overlap with the rest of this iteration. */
 static void send_messages(struct node *node)
 {
     const struct raft_update *u = &node->core->update;

@@ -101,7 +101,7 @@ struct node {
 
     raft_index leader_commit; /* The commit index that the leader has last reported. */
     bool has_lost_writes;     /* True while the node records that loss, before it stops. */
-    /* When the leader's last heartbeat or append arrived, or 0 if none has. */
+    /* When the leader last reported its commit index, or 0 if it never has. */
     uint64_t leader_contact_ms;
     uint64_t leader_lost_ms; /* The time at which `leader` last became 0, or 0 if it never did. */
     /* After starting, the node asks the leader for a read index, and stores the answer here.  The

@@ -203,8 +203,8 @@ LOOP_TEST(the_waiters_of_one_node_are_served_in_order_while_other_nodes_compete,
     cluster_free(cluster);
 }
 
-/* In the second case the leader has no waiters.  In the third, the slower follower gets its entries
- * so late that it never sees a job. */
+/* In the second case the leader has no waiters.  In the third, one follower is paused when each
+ * job comes. */
 LOOP_TEST(the_nodes_take_turns, 0, 3)
 {
     enum { JOBS = 60, WAITERS = NODES * JOBS };

@@ -210,7 +210,7 @@ static void on_renewal_logged(struct op *logged)
         waiting.op->err = check_own_lease(node, &query, &renewed);
         answer_keepalive(node, waiting.op, &renewed);
     } else if (!waiting.is_own && (logged->err == OK || logged->err == ERR_NO_LEASE)) {
-        /* If this node still leads the entry's term, the commit has confirmed that once more. */
+        /* The commit shows that a majority has followed this node in the entry's term. */
         waiting.op->write.confirming_term = logged->write.only_term;
         leases_confirmed(node, waiting.op);
     } else if (logged->err == ERR_NO_LEADER) {
