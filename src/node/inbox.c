@@ -26,6 +26,7 @@
 #include <node/membership/leader_info.h>
 #include <node/replication/raft_core.h>
 #include <node/requests/reads/reads.h>
+#include <node/requests/waiting/waiters.h>
 #include <node/requests/writes/charge_limit.h>
 #include <node/requests/writes/writes.h>
 #include <node/shared/peers.h>
@@ -229,6 +230,7 @@ static void (*const handlers[])(struct node *node, raft_id from, const struct fr
     [FRAME_DIGEST_REPLY] = digest_on_reply,
     [FRAME_REPORT] = on_report,
     [FRAME_REPORT_REPLY] = reports_on_reply,
+    [FRAME_TURN] = waiters_on_turn,
 };
 _Static_assert(sizeof handlers / sizeof *handlers == FRAME_TYPE_LAST + 1, "raise FRAME_TYPE_LAST");
 

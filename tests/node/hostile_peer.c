@@ -546,7 +546,7 @@ static void fill_other_small(struct hostile *h, struct frame *frame)
 
 static struct blob *invented_frame(struct hostile *h, raft_id to)
 {
-    enum frame_type type = (enum frame_type)(1 + hostile_random(h, FRAME_REPORT_REPLY));
+    enum frame_type type = (enum frame_type)(1 + hostile_random(h, FRAME_TYPE_LAST));
     struct frame frame = { .type = type, .request = a_request(h) };
     switch (type) {
     case FRAME_RAFT:

@@ -182,7 +182,7 @@ static inline struct command_result sample_result(struct kv_result results[SAMPL
     };
 }
 
-enum { SAMPLE_FRAMES = 23, SAMPLE_RAFT_FRAMES = 8, SAMPLE_RECORDS = 3 };
+enum { SAMPLE_FRAMES = 24, SAMPLE_RAFT_FRAMES = 8, SAMPLE_RECORDS = 3 };
 
 /* One frame of every type and every Raft message; `records` become the append's and are to be
  * released by the caller, as is `result`. */
@@ -320,6 +320,7 @@ static inline void samples_init(struct samples *samples)
     frames[21].raft.msg.mark.index = 100;
     frames[22] = sample_msg(RAFT_COMMIT);
     frames[22].raft.msg.commit.index = 100;
+    frames[23] = (struct frame){ .type = FRAME_TURN, .request = 7 };
 }
 
 static inline void samples_fini(struct samples *samples)

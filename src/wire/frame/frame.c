@@ -335,6 +335,7 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_READ_INDEX_REPLY:
         return READ_INDEX_REPLY_SIZE;
     case FRAME_INFO:
+    case FRAME_TURN:
         return 0;
     case FRAME_REPORT:
         return report_size(frame);
@@ -435,6 +436,7 @@ static void write_body(struct writer *writer, const struct frame *frame)
         write_u64(writer, frame->read_index_reply.ok ? frame->read_index_reply.index : 0);
         return;
     case FRAME_INFO:
+    case FRAME_TURN:
         return;
     case FRAME_REPORT:
         write_report(writer, frame);
@@ -595,6 +597,7 @@ static bool read_body(struct reader *reader, struct frame_scratch *scratch, stru
     case FRAME_READ_INDEX_REPLY:
         return read_read_index_reply(reader, out);
     case FRAME_INFO:
+    case FRAME_TURN:
         return true;
     case FRAME_REPORT:
         return read_report(reader, out);

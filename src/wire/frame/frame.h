@@ -41,8 +41,11 @@ enum frame_type {
     /* Answers a FRAME_REPORT whose `request` field is not 0.  The report's sender uses the reply to
      * measure the round trip, and to compare the two nodes' clocks. */
     FRAME_REPORT_REPLY = 17,
+    /* The leader offers a follower its turn (turns.h), and the follower returns the frame if it has
+     * no use for the turn.  `request` is the checksum of the condition. */
+    FRAME_TURN = 18,
 };
-enum { FRAME_TYPE_LAST = FRAME_REPORT_REPLY };
+enum { FRAME_TYPE_LAST = FRAME_TURN };
 
 /* A member's answer when the leader asks for the digest of its state at a log index. */
 enum digest_status {

@@ -227,6 +227,26 @@ LOOP_TEST(the_nodes_take_turns, 0, 3)
     cluster_free(cluster);
 }
 
+/* The followers' workers lose the race for one job, and leave. */
+TEST(a_job_does_not_wait_for_workers_that_have_left)
+{
+    enum { HEARTBEAT_MS = 50 };
+    struct request gone[2 * NODES], next, job;
+    start(26);
+    for (uint32_t i = 0; i < 2 * NODES; i++)
+        submit(&gone[i], i % NODES, BATCH(POP), 5 * SETTLE_MS);
+    cluster_run(cluster, SETTLE_MS);
+    write_and_settle(BATCH(APPEND));
+    cluster_run(cluster, 10 * SETTLE_MS);
+    ck_assert_uint_eq(count_done(gone, 2 * NODES), 2 * NODES);
+    submit(&next, leader, BATCH(POP), LONG_MS);
+    cluster_run(cluster, SETTLE_MS);
+    submit(&job, leader, BATCH(APPEND), 0);
+    cluster_run(cluster, HEARTBEAT_MS);
+    ck_assert(next.done && next.found);
+    cluster_free(cluster);
+}
+
 /* The follower gets the entry of the first job together with that of its pop, so it never sees that
  * job.  Its wait ends within a second. */
 TEST(a_short_wait_on_a_follower_gets_a_turn)

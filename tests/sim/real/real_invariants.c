@@ -366,7 +366,8 @@ static void trace_frame(const struct real_world *w, uint32_t from, uint32_t to,
                                          [FRAME_SNAPSHOT_READ] = "snapshot-read",
                                          [FRAME_SNAPSHOT_CHUNK] = "snapshot-part",
                                          [FRAME_CHANGE] = "change",
-                                         [FRAME_CHANGE_REPLY] = "change-reply" };
+                                         [FRAME_CHANGE_REPLY] = "change-reply",
+                                         [FRAME_TURN] = "turn" };
     const struct raft_msg *msg = &frame->raft.msg;
     (void)w;
     if (frame->type != FRAME_RAFT)

@@ -26,7 +26,7 @@
 #include <node/requests/watches/watches.h>
 #include <node/requests/writes/writes.h>
 #include <node/shared/peers.h>
-#include <raft/raft.h>
+#include <peer/peer.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_auth.h>
 #include <wire/checksum.h>
@@ -162,6 +162,8 @@ struct waiters {
 
 static int compare_queues(const struct wait_queue *a, const struct wait_queue *b)
 {
+    if (a->checksum != b->checksum)
+        return a->checksum < b->checksum ? -1 : 1;
     return wait_condition_compare(&a->monitor.condition, &b->monitor.condition);
 }
 
@@ -248,6 +250,16 @@ static struct wait_queue *queue_for(struct node *node, struct wait_condition con
     wait_monitor_fini(&queue->monitor);
     free(queue);
     return existing;
+}
+
+/* Returns a queue whose condition has this checksum, or NULL. */
+static struct wait_queue *find_queue(struct waiters *all, uint64_t sum)
+{
+    struct wait_queue *queue = RB_ROOT(&all->queues);
+    while (queue != NULL && queue->checksum != sum)
+        queue =
+            sum < queue->checksum ? RB_LEFT(queue, by_condition) : RB_RIGHT(queue, by_condition);
+    return queue;
 }
 
 static void stop_holding(struct waiters *all, struct wait_queue *queue)
@@ -458,6 +470,12 @@ static uint64_t turn_ms(const struct node *node, raft_id id)
     return node->config.heartbeat_ms + 2 * (uint64_t)peer->probe.round_trip_us / 1000;
 }
 
+/* Uses the lane of forwarded writes, so that a turn is never returned ahead of such a write. */
+static void send_turn(struct node *node, raft_id to, uint64_t sum)
+{
+    peers_send(node, to, LANE_BULK, &(struct frame){ .type = FRAME_TURN, .request = sum });
+}
+
 /* Keeps the turn open for a moment, so that the follower `id` can forward a write.  Returns false
  * when that moment is over. */
 static bool hold_turn(struct node *node, struct wait_queue *queue, raft_id id)
@@ -465,8 +483,27 @@ static bool hold_turn(struct node *node, struct wait_queue *queue, raft_id id)
     if (queue->hold_until_ms == 0) {
         queue->hold_until_ms = node_now(node) + turn_ms(node, id);
         TAILQ_INSERT_TAIL(&node->waiters->holding, queue, holding_link);
+        send_turn(node, id, queue->checksum);
     }
     return node_now(node) < queue->hold_until_ms;
+}
+
+static void skip_turn(struct waiters *all, struct wait_queue *queue)
+{
+    stop_holding(all, queue);
+    turns_advance(all->turns, queue->checksum);
+    make_due(queue);
+}
+
+void waiters_on_turn(struct node *node, raft_id from, const struct frame *frame)
+{
+    struct waiters *all = node->waiters;
+    struct wait_queue *queue = find_queue(all, frame->request);
+    if (from == node->leader && (queue == NULL || queue->n_writers == 0))
+        send_turn(node, from, frame->request);
+    else if (queue != NULL && queue->hold_until_ms != 0 &&
+             turns_first(all->turns, queue->checksum) == from)
+        skip_turn(all, queue);
 }
 
 /* Returns the waiter with which the next round begins, or NULL if the round must wait for the
@@ -789,11 +826,8 @@ static void end_holds(struct node *node)
 {
     struct waiters *all = node->waiters;
     struct wait_queue *queue;
-    while ((queue = TAILQ_FIRST(&all->holding)) != NULL && queue->hold_until_ms <= node->now_ms) {
-        stop_holding(all, queue);
-        turns_advance(all->turns, queue->checksum);
-        make_due(queue);
-    }
+    while ((queue = TAILQ_FIRST(&all->holding)) != NULL && queue->hold_until_ms <= node->now_ms)
+        skip_turn(all, queue);
 }
 
 /* Admits one newly arrived write, ends the wait of one write that has timed out, and advances one

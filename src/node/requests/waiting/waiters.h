@@ -15,6 +15,8 @@
 
 #include <node/op.h>
 #include <node/shared/node_private.h>
+#include <raft/raft.h>
+#include <wire/frame/frame.h>
 
 void waiters_start(struct node *node);
 /* Fails all waiters.  Call only when no read, write or watch that this module has submitted is
@@ -34,6 +36,9 @@ void waiters_submit(struct node *node, struct op *op);
  * The second test avoids useless log entries.  Suppose that several followers each forward a write
  * that waits to pop a queue, and the queue has one item.  Only the first write enters the log. */
 void waiters_submit_forwarded(struct node *node, struct op *op);
+/* Handles a FRAME_TURN.  A follower returns the turn if none of its clients waits for it any more.
+ * The leader then goes on to the next node in the line. */
+void waiters_on_turn(struct node *node, raft_id from, const struct frame *frame);
 /* Submits the waiting writes whose condition now holds or whose wait has timed out.  Stops when the
  * budget of processor time in node->work is used up. */
 void waiters_run(struct node *node);
