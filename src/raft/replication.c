@@ -183,7 +183,7 @@ static void announce_commit(struct raft *r)
     for (uint32_t i = 0; i < r->n_slots; i++) {
         struct progress *p = &r->progress[i];
         raft_index last_sent = p->next - 1;
-        bool is_news = p->commit_sent < r->commit && p->commit_sent < last_sent;
+        bool is_news = p->commit_sent < r->commit && r->commit <= last_sent;
         if (i == r->self || slot_is_witness(r, i) || !is_news)
             continue;
         raft_message(r, RAFT_COMMIT, r->slot_id[i])->commit.index = r->commit;
