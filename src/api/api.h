@@ -78,7 +78,6 @@ struct api_config {
     /* If true, a request without a credential is served even though the node runs with --auth. */
     bool auth_is_optional;
     const char *storage;      /* The kind of storage that GET /status shows: "lmdb" or "memory". */
-    const char *data_path;    /* The path of the data directory, or NULL if the node has none. */
     const char *lmdb_version; /* The LMDB version that GET /version shows, or NULL if unknown. */
     const char *http_addr;    /* The host:port at which clients reach this node. */
     /* The TLS settings of the client port.  If NULL, the port serves plain HTTP. */

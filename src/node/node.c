@@ -30,7 +30,6 @@
 #include <node/inbox.h>
 #include <node/log/leader_promise.h>
 #include <node/log/log_writer.h>
-#include <node/log/term_history.h>
 #include <node/membership/change_requests.h>
 #include <node/membership/leader_info.h>
 #include <node/membership/learner_promotion.h>
@@ -684,7 +683,6 @@ static const struct node_task TASKS[] = {
       .budget_divisor = 8 },
 
     /* The tasks from here to repair_start maintain the log and the state's file. */
-    { .start = term_history_start },
     { .run = compact_run },
     { .start = fetch_start, .run = fetch, .deadline = fetch_deadline, .fini = fetch_fini },
     { .start = sender_start, .run = sender_run, .deadline = sender_deadline, .fini = sender_fini },
@@ -963,7 +961,6 @@ static void free_memory(struct node *node)
     free(node->space);
     free(node->split);
     free(node->survivors);
-    free(node->term_history);
     free(node->timers);
     free(node->waiters);
     free(node->watches);

@@ -581,7 +581,6 @@ static int open_api(struct process *process)
         .reload = server_reload,
         .tracer = process->tracer,
         .arg = process,
-        .data_path = process->directory != NULL ? process->directory->path : NULL,
         .lmdb_version = storage_version(),
         .storage = options->storage == STORAGE_MEMORY ? "memory" : "lmdb",
     };

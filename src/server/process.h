@@ -112,7 +112,7 @@ struct process {
     uint64_t leaderless_since_ms;
     /* True if the node was removed after it had joined, or caught up, in this process. */
     bool was_removed_in_this_run;
-    /* True once the node has looked for directories that --rejoin has set aside. */
+    /* True once the node has looked for directories that --rejoin has moved aside. */
     bool has_swept_old_directories;
 
     struct event *sigterm, *sigint, *sighup;

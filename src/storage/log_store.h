@@ -13,7 +13,6 @@
 #include <base/slice.h>
 #include <raft/raft.h>
 #include <storage/meta_table.h>
-#include <storage/set_aside.h>
 #include <storage/storage.h>
 
 struct log_entry {
@@ -47,10 +46,6 @@ struct log_job {
     struct log_entry *entries; /* The job owns this array of `n` entries. */
     uint32_t n_meta;
     struct meta_put *meta; /* The job owns this array of `n_meta` rows. */
-    /* For a job that installs a snapshot: the options for keeping a copy of the erased entries in a
-     * folder, for the operator (set_aside.h).  The store makes the copy durable before it erases
-     * the entries. */
-    struct set_aside set_aside;
     /* The submitter may store the time of submission here, for its own statistics.  The store
      * ignores this field. */
     uint64_t submitted_us;

@@ -92,10 +92,6 @@ struct snapshot_job {
      * snapshot.  If true, the store may as a last resort delete the state and exit the process.
      * The restarted node has no state, and fetches a snapshot into the freed space. */
     bool may_discard_state;
-    /* An option of SNAPSHOT_BEGIN.  If true, installing the snapshot moves the old state to a
-     * `set-aside` folder instead of deleting it.  The job fails with ERR_LOCKED if
-     * SET_ASIDE_STATES_MAX such folders exist already. */
-    bool sets_state_aside;
     /* An output of SNAPSHOT_COPY.  True if the snapshot is read directly from the state's file.
      * LMDB then cannot reuse freed pages of that file until the snapshot is dropped (SNAPSHOT_DROP)
      * or moved to a temporary file (SNAPSHOT_SPOOL). */
@@ -112,8 +108,6 @@ struct snapshot_job {
 /* Returns why a job has failed, as words for a log line or an error message. */
 static inline const char *snapshot_job_failure(const struct snapshot_job *job)
 {
-    if (job->err == ERR_LOCKED)
-        return "all folders for a state that is set aside are taken";
     return job->err == ERR_NO_SPACE ? shortage_cause(job->shortage) : err_text(job->err);
 }
 

@@ -60,7 +60,6 @@ class EmptyStart(unittest.TestCase):
             (".", "data/deeper/node1", []),
             (".", "data/node1/node1", []),
             (".", "data/node1", [f"--data-dir={self.data}/new"]),
-            (".", "data/node1/set-aside", []),
             (".", "data/node1/node.old", []),
             ("state", "data/node1.old/state", []),
             ("state", "data/node1/state.old", []),

@@ -152,7 +152,6 @@ const char *const sim_real_counters[] = {
     [REAL_SNAPSHOTS_SENT] = "snapshots-sent",
     [REAL_INSTALLS] = "snapshots-installed",
     [REAL_INSTALLS_PENDING] = "installs-found-pending-at-start",
-    [REAL_ENTRIES_SET_ASIDE] = "entries-set-aside",
     [REAL_SNAPSHOTS_DAMAGED] = "snapshots-damaged",
     [REAL_ADDS] = "members-added",
     [REAL_REMOVES] = "members-removed",

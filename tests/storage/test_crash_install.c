@@ -34,7 +34,6 @@ enum phase {
 
 static struct snapshot_info info;
 static struct blob *bytes; /* of the snapshot, made once */
-static bool sets_aside;    /* the installation must keep the old state and its entries */
 
 /* The state at `index`: each key holds it. */
 static void put_state(struct harness *h, unsigned index)
@@ -103,8 +102,6 @@ static void install(struct harness *h)
     job->base = NEW;
     job->base_term = 2;
     job->first = NEW + 1;
-    if (sets_aside)
-        job->set_aside = (struct set_aside){ SET_ASIDE_STATE, { OLD, 2 } };
     submit(h, job);
     wait_log(h, h->n_done + 1);
     report_phase(ROW_DURABLE);
@@ -205,32 +202,6 @@ static void finish_install(struct harness *h, unsigned applied)
     EXPECT(applied_in(h) == NEW + 2);
 }
 
-/* Exactly if the log has given up its entries, they are set aside with their state. */
-static void check_set_aside(struct harness *h, unsigned applied)
-{
-    char path[96];
-    struct harness aside;
-    snprintf(path, sizeof path, "%s/set-aside.new", h->dir);
-    EXPECT(access(path, F_OK) != 0);
-    snprintf(path, sizeof path, "%s/%s", h->dir, set_aside_folder(0));
-    bool is_there = access(path, F_OK) == 0;
-    EXPECT(is_there == (sets_aside && applied >= NEW));
-    if (!is_there)
-        return;
-    for (unsigned slot = 1; slot < SET_ASIDE_STATES_MAX; slot++) {
-        char taken[96];
-        snprintf(taken, sizeof taken, "%s/%s", h->dir, set_aside_folder(slot));
-        EXPECT(mkdir(taken, 0700) == 0);
-    }
-    struct snapshot_job second = { .type = SNAPSHOT_BEGIN, .info = info, .sets_state_aside = true };
-    EXPECT(snapshot_do(h, &second) == ERR_LOCKED);
-    open_at(&aside, path);
-    EXPECT(applied_in(&aside) == OLD);
-    expect_log(&aside, OLD + 1, "2*15");
-    harness_close(&aside);
-    close(aside.wake_fd);
-}
-
 static void verify(const char *dir, const struct crash_shared *shared)
 {
     struct harness h;
@@ -239,7 +210,6 @@ static void verify(const char *dir, const struct crash_shared *shared)
     unsigned applied = applied_in(&h);
     check_log(&h, applied, atomic_load(&shared->phase));
     finish_install(&h, applied);
-    check_set_aside(&h, applied);
     harness_close(&h);
     close(h.wake_fd);
 }
@@ -325,7 +295,6 @@ TEST_SETTINGS(.before_all = test_keep_files_in_ram);
 LOOP_TEST(a_killed_snapshot_install_leaves_the_old_or_the_new_state, 0, 2)
 {
     unsigned step = 1;
-    sets_aside = _i == 1;
     make_snapshot();
     while (!crash_once(step, _i > 0, (uint64_t)_i))
         step++;
@@ -417,25 +386,6 @@ TEST(a_killed_defragmentation_loses_nothing_and_leaves_no_copy)
 
 /* ---- a disk that is full */
 
-static void set_aside_without_space(struct harness *h)
-{
-    struct log_stats stats = { 0 };
-    struct log_job *job = job_base(2, NEW, 2);
-    char path[128];
-    submit(h, job_entries(1, 1, ENTRIES, 2, 600));
-    wait_log(h, h->n_done + 1);
-    job->set_aside = (struct set_aside){ SET_ASIDE_ENTRIES, { OLD, 2 } };
-    crash_shared->fail_write = ENOSPC;
-    submit(h, job);
-    for (; !stats.space.blocked; usleep(1000))
-        h->log->ops->stats(h->log, &stats);
-    expect_log(h, 1, "2*20");
-    crash_shared->fail_write = 0;
-    wait_log(h, h->n_done + 1);
-    snprintf(path, sizeof path, "%s/" SET_ASIDE_ENTRIES_DIRECTORY "/log/data.mdb", h->dir);
-    crash_require(access(path, F_OK) == 0, "entries are set aside once there is space");
-}
-
 static void run_full(void *arg)
 {
     struct harness h;
@@ -478,7 +428,6 @@ static void run_full(void *arg)
     begin.info.space = UINT64_MAX / 4;
     crash_require(snapshot_do(&h, &begin) == ERR_NO_SPACE, "more than any disk has");
     put_state(&h, OLD + 1); /* the state store still works */
-    set_aside_without_space(&h);
     harness_close(&h);
 }
 

@@ -28,7 +28,6 @@ static void fill(struct frame frames[FRAMES])
     frames[1].snapshot_open_reply.info.size = 40960;
     frames[1].snapshot_open_reply.info.checksum = 0x8877665544332211;
     frames[1].snapshot_open_reply.info.space = 50000;
-    frames[1].snapshot_open_reply.terms = slice_text("7 90 a0f3");
     frames[1].snapshot_open_reply.configuration = slice_text("members");
     frames[2].type = FRAME_SNAPSHOT_OPEN_REPLY;
     frames[2].snapshot_open_reply.wait_ms = 1000;
@@ -85,7 +84,6 @@ TEST(the_frames_of_snapshots_keep_their_fields)
     ck_assert_uint_eq(back[1].snapshot_open_reply.info.size, 40960);
     ck_assert_uint_eq(back[1].snapshot_open_reply.info.checksum, 0x8877665544332211);
     ck_assert_uint_eq(back[1].snapshot_open_reply.info.space, 50000);
-    expect_slice(back[1].snapshot_open_reply.terms, slice_text("7 90 a0f3"));
     expect_slice(back[1].snapshot_open_reply.configuration, slice_text("members"));
     ck_assert_uint_eq(back[2].snapshot_open_reply.file, 0);
     ck_assert_uint_eq(back[2].snapshot_open_reply.wait_ms, 1000);
@@ -207,12 +205,12 @@ TEST(snapshot_frames_match_the_golden_bytes)
     static const char *const wanted[FRAMES] = {
         "380e59291d4f79cc30000000090000004d0000000000000029000000000000002a00000000000000"
         "2b00000000000000",
-        "041ddcd5a86a1263780000000a0000004e0000000000000003000000000000000000000009000000"
-        "640000000000000007000000000000003f000000000000000c000000000000008877665544332211"
-        "00a0000000000000112233445566778850c30000000000003720393020613066336d656d62657273",
-        "b1d24219825a7ccf680000000a0000004f000000000000000000000000000000e803000000000000"
+        "9fbaf69b813d2bd06b0000000a0000004e0000000000000003000000000000000000000064000000"
+        "0000000007000000000000003f000000000000000c00000000000000887766554433221100a00000"
+        "00000000112233445566778850c30000000000006d656d62657273",
+        "8c651a3f8cfefa28640000000a0000004f000000000000000000000000000000e803000000000000"
         "00000000000000000000000000000000000000000000000000000000000000000000000000000000"
-        "000000000000000000000000000000000000000000000000",
+        "0000000000000000000000000000000000000000",
         "bb22e114fbb7cd2a300000000b00000050000000000000000300000000000000fc9f000000000000"
         "0400000000000000",
         "11b573528b3f71af340000000c00000051000000000000000300000000000000fc9f000000000000"

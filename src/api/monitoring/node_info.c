@@ -28,7 +28,6 @@
 #include <peer/refusal.h>
 #include <statemachine/statemachine.h>
 #include <storage/directory_identity.h>
-#include <storage/set_aside.h>
 #include <tls/tls.h>
 #include <wire/member_report.h>
 #include <wire/node_identity.h>
@@ -364,26 +363,6 @@ static void write_space(struct json *out, const struct node_status *status)
     json_close(out, '}');
 }
 
-/* Before a snapshot replaces a node's data, the node may save its old data in separate folders.
- * This function reports those folders.  It looks for them on disk for every request, because the
- * operator may remove them at any time. */
-static void write_set_aside(struct json *out, const char *path)
-{
-    unsigned states = path != NULL ? set_aside_states(path) : 0;
-    bool has_entries = path != NULL && set_aside_has_entries(path);
-    if (states == 0 && !has_entries) {
-        json_null(out, "set_aside");
-        return;
-    }
-    char *absolute = realpath(path, NULL);
-    json_open(out, "set_aside", '{');
-    json_text(out, "data_dir", absolute != NULL ? absolute : path);
-    json_u64(out, "states", states);
-    json_bool(out, "entries", has_entries);
-    json_close(out, '}');
-    free(absolute);
-}
-
 /* Writes what an operator needs to judge whether the cluster can lose a node now.  That includes
  * whether writes currently reach their quorum only through a witness, and which members could take
  * over as leader. */
@@ -463,7 +442,6 @@ static void status_done(struct call *call)
     json_close(&out, ']');
     write_integrity(&out, status);
     write_space(&out, status);
-    write_set_aside(&out, api->config.data_path);
     write_tls(&out, api, status->wall_ms);
     unprotected_calls_write(&out, call);
     info_write_alarms(&out, api, status);

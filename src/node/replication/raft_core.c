@@ -9,7 +9,6 @@
 #include <base/log.h>
 #include <base/panic.h>
 #include <node/log/log_writer.h>
-#include <node/log/term_history.h>
 #include <node/op.h>
 #include <node/replication/cluster_clock.h>
 #include <node/replication/lease_clock.h>
@@ -161,11 +160,9 @@ static void add_base(struct node *node, struct log_job *job, const struct source
     const struct raft_update *u = &node->core->update;
     job->base = u->save.base;
     job->base_term = u->save.base_term;
-    job->set_aside = source->set_aside;
     lease_clock_on_new_state(node);
     snprintf(job->meta[0].key, META_KEY_MAX, "install");
     snprintf(job->meta[0].text, META_TEXT_MAX, "%" PRIu64 " %" PRIu64, job->base, job->base_term);
-    job->n_meta = 1 + term_history_adopt(node, source->terms, job, &job->meta[1]);
     if (!u->save.keep)
         job->first = u->save.base + 1;
     if (source->configuration != NULL)
@@ -182,11 +179,7 @@ static struct log_job *prepare_write(struct node *node, const struct source *sou
     ASSERT(!entries || !base);
     if (u->ticket == 0)
         return NULL;
-    uint32_t n_meta = 0;
-    if (base)
-        n_meta = 1 + TERM_ROWS_MAX;
-    else if (u->what & RAFT_SAVE_MARK)
-        n_meta = 1;
+    uint32_t n_meta = base || (u->what & RAFT_SAVE_MARK) ? 1 : 0;
     struct log_job *job = log_job_new(entries ? u->save.n : 0, n_meta);
     job->ticket = u->ticket;
     job->save_vote = u->what & RAFT_SAVE_VOTE;

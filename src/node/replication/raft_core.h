@@ -10,7 +10,6 @@
 #include <node/op_list.h>
 #include <node/shared/node_private.h>
 #include <raft/raft.h>
-#include <storage/set_aside.h>
 #include <wire/configuration.h>
 #include <wire/log_record.h>
 
@@ -24,12 +23,6 @@ struct source {
     const struct op_list *ops;    /* The client writes that the leader proposes. */
     /* The proposed configuration of a membership change, or the configuration of a snapshot. */
     const struct configuration *configuration;
-    /* Says which of this node's data to copy to a separate folder before a snapshot overwrites it.
-     * If other voters have lost data, they can elect a leader that lacks committed entries, and
-     * that leader's snapshot must not destroy the last copy of them. */
-    struct set_aside set_aside;
-    /* The term history that came with a snapshot (term_history.h). */
-    const char *terms;
 };
 
 void core_start(struct node *node, const struct raft_config *config, struct raft_boot *boot);

@@ -202,7 +202,6 @@ struct node {
     struct space *space;
     struct charge_limit *charge_limit;
     struct compaction *compaction;
-    struct term_history *term_history;
     struct applying *applying;
     struct digests *digests;
     struct reports *reports;

@@ -17,7 +17,6 @@
 #include <base/blob.h>
 #include <base/panic.h>
 #include <node/log/log_writer.h>
-#include <node/log/term_history.h>
 #include <node/replication/raft_core.h>
 #include <node/shared/modes.h>
 #include <node/snapshot/snapshot_send.h>
@@ -177,7 +176,6 @@ void compact_run(struct node *node)
     struct raft_event event = { .type = RAFT_COMPACTED, .compacted.last = last };
     if (term == 0)
         return; /* The term is unknown, so nothing can be dropped yet. */
-    term_history_save(node, last);
     if (core_handle(node, &event, NULL) != RAFT_OK)
         return;
     c->base = last;

@@ -13,8 +13,7 @@
  *   2. One write of the log erases the entries that the snapshot covers, and records that the
  *      snapshot is to be installed.
  *   3. When that write is on disk, the state store swaps the files.  Until then, reads use the
- *      old state.  If the old state may have data that the snapshot lacks, it is kept in a
- *      separate folder.
+ *      old state.
  *   4. The state machine is opened again.
  *
  * A node that has lost its state (health/repair.c) follows no leader, so it asks each of its peers
@@ -34,7 +33,6 @@
 #include <base/progress_report.h>
 #include <base/slice.h>
 #include <node/health/member_health.h>
-#include <node/log/term_history.h>
 #include <node/replication/raft_core.h>
 #include <node/shared/configs.h>
 #include <node/shared/modes.h>
@@ -43,7 +41,6 @@
 #include <peer/peer.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_checks.h>
-#include <storage/set_aside.h>
 #include <wire/configuration.h>
 #include <wire/member_report.h>
 #include <wire/snapshot_info.h>
@@ -101,12 +98,6 @@ struct fetch {
     /* When the fetch entered the phase READING, and how many bytes of the snapshot this node had
      * already stored at that time. */
     uint64_t reading_ms, resumed_bytes;
-    /* The sender's term history, as text (term_history.h).  This node uses it to find out whether
-     * its own log has entries that the snapshot lacks. */
-    char terms[TERM_TEXT_MAX];
-    /* True if this node's state has data that the snapshot may lack. The installation then keeps
-     * the old state in a separate folder. */
-    bool sets_state_aside;
     bool has_configuration;
     struct configuration configuration;
     uint64_t stored; /* How many bytes of the snapshot the store has written so far. */
@@ -347,8 +338,7 @@ static void request_chunks(struct node *node)
  * it is fetching. */
 static bool is_state_dispensable(const struct node *node)
 {
-    bool must_keep_state = node->fetch->sets_state_aside;
-    if (node->modes.stateless || must_keep_state)
+    if (node->modes.stateless)
         return false;
     /* Deleting the state loses this node's copy of the older writes, which the log has dropped.
      * That is safe only if the sender durably holds everything that this node has acknowledged.
@@ -389,18 +379,11 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
     fetch->has_configuration = bytes.size > 0;
     fetch->file = frame->snapshot_open_reply.file;
     fetch->info = frame->snapshot_open_reply.info;
-    struct slice terms = frame->snapshot_open_reply.terms;
-    fetch->terms[terms.size < TERM_TEXT_MAX ? terms.size : 0] = '\0';
-    if (terms.size < TERM_TEXT_MAX)
-        slice_copy(fetch->terms, terms);
-    fetch->sets_state_aside =
-        term_history_compare(node, fetch->terms, &fetch->info).what == SET_ASIDE_STATE;
     fetch->phase = BEGINNING;
     fetch->progress_ms = now;
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_BEGIN,
                                         .info = fetch->info,
                                         .checks = &statemachine_checks,
-                                        .sets_state_aside = fetch->sets_state_aside,
                                         .may_discard_state = is_state_dispensable(node) });
 }
 
@@ -448,21 +431,11 @@ static bool core_accepts(struct node *node)
     event.installed.last = fetch->info.index;
     event.installed.last_term = fetch->info.term;
     event.installed.members = &members;
-    const struct source source = {
-        .configuration = configuration,
-        .terms = fetch->terms,
-        .set_aside = term_history_compare(node, fetch->terms, &fetch->info),
-    };
-    bool must_keep_old_state = source.set_aside.what == SET_ASIDE_STATE;
-    /* If the sender's committed entries conflict with this node's, this node's state may have data
-     * that the snapshot lacks.  The snapshot store must then keep that state in a separate folder.
-     * But the store receives that instruction only when the fetch begins (`sets_state_aside`).  If
-     * the conflict has appeared only since then, reject the snapshot. */
-    bool would_lose_data = must_keep_old_state && !fetch->sets_state_aside;
+    const struct source source = { .configuration = configuration };
     /* This node may have caught up through the log during the fetch. */
     bool is_newer = fetch->info.index > statemachine_applied(node->sm) &&
                     fetch->info.revision >= statemachine_revision(node->sm);
-    if (would_lose_data || !is_newer)
+    if (!is_newer)
         return false;
     return core_handle(node, &event, &source) == RAFT_OK && core_last_ticket(node) != 0;
 }

@@ -19,10 +19,8 @@
 #include <base/log.h>
 #include <base/panic.h>
 #include <base/progress_report.h>
-#include <base/slice.h>
 #include <node/apply/apply_log.h>
 #include <node/health/serving.h>
-#include <node/log/term_history.h>
 #include <node/replication/raft_core.h>
 #include <node/shared/configs.h>
 #include <node/shared/modes.h>
@@ -188,9 +186,6 @@ static void reply_opened(struct node *node, const struct receiver *receiver)
     struct frame frame = { .type = FRAME_SNAPSHOT_OPEN_REPLY, .request = receiver->request };
     frame.snapshot_open_reply.file = snapshot->file;
     frame.snapshot_open_reply.info = snapshot->info;
-    char terms[TERM_TEXT_MAX];
-    term_history_text(node, snapshot->info.index, terms);
-    frame.snapshot_open_reply.terms = slice_text(terms);
     if (snapshot->configuration != NULL)
         frame.snapshot_open_reply.configuration = blob_slice(snapshot->configuration);
     peers_send(node, receiver->follower, LANE_CONTROL, &frame);

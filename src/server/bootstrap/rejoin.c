@@ -28,7 +28,6 @@
 #include <storage/datadir/directory_facts.h>
 #include <storage/datadir/directory_remove.h>
 #include <storage/directory_identity.h>
-#include <storage/set_aside.h>
 #include <wire/configuration.h>
 
 #include <stdio.h>
@@ -201,8 +200,7 @@ static bool is_safe_to_delete(const char *path, const struct process *process,
     struct stored_state old;
     directory_log_facts(path, &log);
     directory_state_facts(path, &old);
-    /* A state that was set aside for a snapshot has writes that the cluster may lack. */
-    if (!log.was_removed || set_aside_states(path) > 0)
+    if (!log.was_removed)
         return false;
     /* The directory of a witness holds no writes that could be lost. */
     if (identity.witness)

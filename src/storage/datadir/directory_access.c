@@ -20,7 +20,6 @@
 #include <storage/datadir/data_directory.h>
 #include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>
-#include <storage/set_aside.h>
 #include <storage/snapshot/snapshot_progress.h>
 #include <storage/snapshot/snapshot_swap.h>
 
@@ -47,15 +46,10 @@ bool directory_uses_name(const char *name)
                                          EMPTY_STATE_DIRECTORY,
                                          CREATING_DIRECTORY,
                                          INCOMING_DIRECTORY,
-                                         SETTING_ASIDE_DIRECTORY,
-                                         SET_ASIDE_ENTRIES_DIRECTORY,
                                          SPOOL_FILE,
                                          CHECK_FILE };
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         if (strcmp(name, names[i]) == 0)
-            return true;
-    for (unsigned slot = 0; slot < SET_ASIDE_STATES_MAX; slot++)
-        if (strcmp(name, set_aside_folder(slot)) == 0)
             return true;
     return false;
 }

@@ -15,7 +15,6 @@
 #include <storage/lmdb_internals/page_check.h>
 #include <storage/lmdb_version_check.h>
 #include <storage/meta_table.h>
-#include <storage/set_aside.h>
 #include <storage/snapshot/snapshot_progress.h>
 #include <storage/snapshot/snapshot_swap.h>
 #include <storage/state_store.h>
@@ -45,8 +44,6 @@ static void classify_entry(struct directory_scan *out, const char *path, const c
         out->old_state = true;
     else if (strcmp(name, INCOMING_DIRECTORY) == 0)
         out->incoming = true;
-    else if (strcmp(name, SET_ASIDE_ENTRIES_DIRECTORY) == 0)
-        out->entries_set_aside = true;
     else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, "lost+found") != 0 &&
              !directory_uses_name(name) && !marker_is_name(name))
         snprintf(out->other, sizeof out->other, "%s", name);

@@ -16,9 +16,6 @@ struct directory_scan {
     /* Whether the temporary folders `creating`, `state.old` and `snapshot.incoming` exist. */
     bool creating, old_state, incoming;
     bool restoring; /* True if the marker file of an unfinished restore exists. */
-    /* True if there is a subdirectory named `set-aside.log`.  In that subdirectory, the node saves
-     * log entries that it discards when it installs a snapshot. */
-    bool entries_set_aside;
     /* The name of a file in the directory that does not belong to Holdfast, or "" if there is no
      * such file. */
     char other[256];

@@ -40,14 +40,6 @@ static struct log_memory *self(struct log_store *store)
 static void write_job(struct log_memory *log, const struct log_job *job)
 {
     struct memory_disk *disk = log->disk;
-    const struct blob *last = memory_log_at(&disk->log, disk->log.last);
-    struct record record;
-    bool installs_snapshot = job->base > 0 && job->first > 0 && job->n == 0;
-    if (installs_snapshot && last != NULL &&
-        record_decode(disk->log.last, blob_slice(last), &record) == OK) {
-        disk->erased.last = (struct raft_position){ record.index, record.term };
-        disk->erased.aside = job->set_aside;
-    }
     if (job->save_vote) {
         struct meta_put rows[VOTE_ROWS];
         disk->term = job->term;

@@ -9,7 +9,6 @@
 #include <raft/raft.h>
 #include <storage/directory_identity.h>
 #include <storage/meta_table.h>
-#include <storage/set_aside.h>
 #include <storage/snapshot/verify.h>
 #include <storage/state_store.h>
 #include <storage/storage.h>
@@ -76,12 +75,6 @@ struct memory_disk {
     raft_id vote;
     struct meta_put *meta;
     uint32_t n_meta;
-    /* For tests: describes the log that was erased when a snapshot was last installed. */
-    struct {
-        struct raft_position last; /* The last entry of that log. */
-        /* Says which of the erased data a real disk would have saved for the operator. */
-        struct set_aside aside;
-    } erased;
 
     struct memory_table tables[STATE_TABLES];
     size_t state_bytes;

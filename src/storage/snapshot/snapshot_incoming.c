@@ -23,7 +23,6 @@
 #include <storage/lmdb/state/state_env.h>
 #include <storage/lmdb/state/state_lmdb.h>
 #include <storage/lmdb_internals/page_check.h>
-#include <storage/set_aside.h>
 #include <storage/snapshot/snapshot_swap.h>
 #include <storage/snapshot_store.h>
 #include <storage/state_store.h>
@@ -191,13 +190,6 @@ enum err incoming_begin(struct incoming *in, struct snapshot_job *job)
 {
     enum err err = OK;
     job->offset = in->size;
-    if (job->sets_state_aside && set_aside_states(in->directory->path) == SET_ASIDE_STATES_MAX) {
-        log_error(
-            "this node cannot catch up: it must keep its old state in a set-aside folder, but "
-            "all of them are in use; move those folders out of the data directory",
-            "path=%s/set-aside* kept=%d", in->directory->path, SET_ASIDE_STATES_MAX);
-        return ERR_LOCKED;
-    }
     if (in->load.env != NULL && snapshot_info_equal(&in->progress.info, &job->info))
         return OK;
     incoming_close(in);

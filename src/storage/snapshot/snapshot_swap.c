@@ -22,82 +22,10 @@
 #include <storage/lmdb/meta_read.h>
 #include <storage/meta_rows.h>
 #include <storage/meta_table.h>
-#include <storage/set_aside.h>
 #include <storage/snapshot/snapshot_progress.h>
 
 #include <inttypes.h>
 #include <string.h>
-
-const char *set_aside_folder(unsigned slot)
-{
-    static const char *const names[SET_ASIDE_STATES_MAX] = {
-        "set-aside",   "set-aside.2", "set-aside.3", "set-aside.4",
-        "set-aside.5", "set-aside.6", "set-aside.7", "set-aside.8",
-    };
-    return names[slot];
-}
-
-/* Returns the name of a folder in which to keep the old state for the operator when a snapshot
- * replaces it.  This is the first unused name, or the last name if all are in use. */
-static const char *unused_set_aside_folder(const char *path)
-{
-    unsigned slot = 0;
-    while (slot + 1 < SET_ASIDE_STATES_MAX && files_exist(path, set_aside_folder(slot)))
-        slot++;
-    return set_aside_folder(slot);
-}
-
-unsigned set_aside_states(const char *path)
-{
-    unsigned n = 0;
-    for (unsigned slot = 0; slot < SET_ASIDE_STATES_MAX; slot++)
-        if (files_exist(path, set_aside_folder(slot)))
-            n++;
-    return n;
-}
-
-bool set_aside_has_entries(const char *path)
-{
-    return files_exist(path, SET_ASIDE_ENTRIES_DIRECTORY);
-}
-
-static void log_set_aside(const char *path)
-{
-    for (unsigned slot = 0; slot < SET_ASIDE_STATES_MAX; slot++)
-        if (files_exist(path, set_aside_folder(slot)))
-            log_error("a state that a snapshot replaced is set aside; it may hold the only copy of "
-                      "acknowledged writes",
-                      "path=%s/%s see=\"holdfast doctor --data-dir='%s'\"", path,
-                      set_aside_folder(slot), path);
-}
-
-/* Finishes setting aside the log and the state that a snapshot replaces (set_aside.h).  The old log
- * entries have already been copied to the folder SETTING_ASIDE_DIRECTORY.  This function moves the
- * old state there too, and gives that folder its final name.
- *
- * Returns true on success, and false if there was nothing to keep or a step failed.  A step that
- * fails stores its errno in *code. */
-static bool finish_setting_aside(int *code, const char *path)
-{
-    static const char state[] = SETTING_ASIDE_DIRECTORY "/" STATE_DIRECTORY;
-    bool has_copy_begun = files_exist(path, SETTING_ASIDE_DIRECTORY);
-    if (!has_copy_begun)
-        return false;
-    if (files_exist(path, OLD_STATE_DIRECTORY))
-        files_move(code, path, OLD_STATE_DIRECTORY, state);
-    bool was_state_replaced = files_exist(path, state);
-    if (was_state_replaced) {
-        files_sync(code, path, SETTING_ASIDE_DIRECTORY);
-        files_move(code, path, SETTING_ASIDE_DIRECTORY, unused_set_aside_folder(path));
-    } else {
-        /* The node saved a copy of its log because a snapshot was about to replace the log, but
-         * crashed before the replacement.  The original log is still intact, so delete the copy. */
-        files_remove_environment(code, path, SETTING_ASIDE_DIRECTORY "/log");
-        files_remove_directory(code, path, SETTING_ASIDE_DIRECTORY);
-    }
-    files_sync(code, path, ".");
-    return was_state_replaced && *code == 0;
-}
 
 int swap_in(const char *path)
 {
@@ -112,8 +40,6 @@ int swap_in(const char *path)
     files_move(&code, path, INCOMING_DIRECTORY, STATE_DIRECTORY);
     files_sync(&code, path, ".");
     crash_point("swap: done");
-    if (finish_setting_aside(&code, path))
-        log_set_aside(path);
     return code;
 }
 
@@ -237,11 +163,7 @@ enum err swap_recover(const char *path, bool has_state, const struct identity *i
     }
     if (err != OK)
         return err;
-    int code = 0;
-    finish_setting_aside(&code, path);
-    log_set_aside(path);
-    if (code == 0)
-        code = swap_clear(path);
+    int code = swap_clear(path);
     remove_outdated(&code, path, applied);
     if (code != 0)
         return storage_fail_code(why, code, "remove the leftovers of a snapshot's installation in",

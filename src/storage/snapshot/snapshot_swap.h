@@ -14,20 +14,12 @@
 /* While a node fetches a replacement for its damaged state, it runs on an empty state in this
  * directory. */
 #define EMPTY_STATE_DIRECTORY "state.empty"
-/* If a snapshot replaces data that may be the only copy of some writes, the node saves that data
- * for the operator.  This folder receives the old log entries, and then the old state.  Once
- * complete, it is renamed to `set-aside`, or to `set-aside.N` if that name is taken. */
-#define SETTING_ASIDE_DIRECTORY "set-aside.new"
 #define CHECK_FILE "CHECK" /* If this file exists, the next start verifies the log and the state. */
 #define SPOOL_FILE "snapshot.spool"
 
 /* Installs the incoming snapshot in the data directory `path`: renames `state` to `state.old`, and
  * then `snapshot.incoming` to `state`.  The directory is flushed after each step.  Calling this
- * again finishes an interrupted swap.  Returns 0 or an errno.
- *
- * If the old data must be kept for the operator, the node has already saved its old log entries in
- * the folder `set-aside.new`.  The function then also moves `state.old` there, and renames
- * `set-aside.new` to `set-aside` or `set-aside.N`. */
+ * again finishes an interrupted swap.  Returns 0 or an errno. */
 int swap_in(const char *path);
 /* Removes these leftovers from the data directory `path`:
  *   - the folder `state.old`, which swap_in leaves behind;

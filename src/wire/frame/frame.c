@@ -30,7 +30,7 @@ enum {
     DIGEST_SIZE = 40,
     DIGEST_REPLY_SIZE = 16,
     SNAPSHOT_REQUEST_SIZE = 24,
-    OPEN_REPLY_HEADER_SIZE = 80,
+    OPEN_REPLY_HEADER_SIZE = 76,
     CHUNK_HEADER_SIZE = 24,
     CHANGE_HEADER_SIZE = 40,
     REPORT_HEADER_SIZE = 78,
@@ -131,7 +131,6 @@ static void write_open_reply(struct writer *writer, const struct frame *frame)
     bool retry_later = frame->snapshot_open_reply.file == 0;
     write_u64(writer, frame->snapshot_open_reply.file);
     write_u32(writer, retry_later ? frame->snapshot_open_reply.wait_ms : 0);
-    write_u32(writer, retry_later ? 0 : (uint32_t)frame->snapshot_open_reply.terms.size);
     const struct snapshot_info *info = &frame->snapshot_open_reply.info;
     const uint64_t numbers[] = { info->index,  info->term, info->revision, info->keys,
                                  info->digest, info->size, info->checksum, info->space };
@@ -139,7 +138,6 @@ static void write_open_reply(struct writer *writer, const struct frame *frame)
         write_u64(writer, retry_later ? 0 : numbers[i]);
     if (retry_later)
         return;
-    write_slice(writer, frame->snapshot_open_reply.terms);
     write_slice(writer, frame->snapshot_open_reply.configuration);
 }
 
@@ -185,7 +183,6 @@ static bool decode_open_reply(struct reader *reader, struct frame *out)
 {
     out->snapshot_open_reply.file = read_u64(reader);
     out->snapshot_open_reply.wait_ms = read_u32(reader);
-    uint32_t terms_size = read_u32(reader);
     struct snapshot_info *info = &out->snapshot_open_reply.info;
     info->index = read_u64(reader);
     info->term = read_u64(reader);
@@ -195,11 +192,10 @@ static bool decode_open_reply(struct reader *reader, struct frame *out)
     info->size = read_u64(reader);
     info->checksum = read_u64(reader);
     info->space = read_u64(reader);
-    out->snapshot_open_reply.terms = read_slice(reader, terms_size);
     out->snapshot_open_reply.configuration = read_slice(reader, reader->left);
     size_t configuration_size = out->snapshot_open_reply.configuration.size;
     if (out->snapshot_open_reply.file == 0)
-        return snapshot_info_is_zero(info) && terms_size == 0 && configuration_size == 0;
+        return snapshot_info_is_zero(info) && configuration_size == 0;
     return out->snapshot_open_reply.wait_ms == 0 && snapshot_info_valid(info) &&
            configuration_size <= CONFIGURATION_SIZE_MAX;
 }
@@ -347,8 +343,7 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_SNAPSHOT_OPEN_REPLY:
         if (frame->snapshot_open_reply.file == 0)
             return OPEN_REPLY_HEADER_SIZE;
-        return OPEN_REPLY_HEADER_SIZE + frame->snapshot_open_reply.terms.size +
-               frame->snapshot_open_reply.configuration.size;
+        return OPEN_REPLY_HEADER_SIZE + frame->snapshot_open_reply.configuration.size;
     case FRAME_SNAPSHOT_CHUNK:
         return CHUNK_HEADER_SIZE + frame->snapshot_chunk.bytes.size;
     case FRAME_CHANGE:

@@ -147,9 +147,6 @@ struct frame {
             uint64_t file;
             uint32_t wait_ms; /* If `file` is 0, the follower should ask again after this delay. */
             struct snapshot_info info;
-            /* The index at which each recent term begins in the sender's log, as text.  The
-             * receiver uses this list to find where its own log diverges.  May be empty. */
-            struct slice terms;
             /* The encoded configuration as of info.index, or empty if the sender does not know
              * it. */
             struct slice configuration;

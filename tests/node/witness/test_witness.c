@@ -8,7 +8,6 @@
 
 #include <base/log.h>
 #include <node/log/log_writer.h>
-#include <node/log/term_history.h>
 #include <node/shared/configs.h>
 #include <node/shared/roster.h>
 #include <statemachine/statemachine_members.h>
@@ -231,20 +230,7 @@ static void watch_submit(struct snapshot_store *store, struct snapshot_job *job)
     real_ops->submit(store, job);
 }
 
-/* As if the leader's history were another one, in which the same term had another leader. */
-static void forge_term_history(struct node *leader)
-{
-    char text[TERM_TEXT_MAX];
-    struct meta_put rows[TERM_ROWS_MAX];
-    raft_index base = raft_first_index(leader->raft) - 1;
-    const struct log_job job = { .base = base, .base_term = raft_term_at(leader->raft, base) };
-    term_history_text(leader, base, text);
-    char *digit = text + strlen(text) - 1;
-    *digit = *digit == '1' ? '2' : '1';
-    term_history_adopt(leader, text, &job, rows);
-}
-
-static bool may_discard_after_absence(uint32_t witnesses, bool has_other_history)
+static bool may_discard_after_absence(uint32_t witnesses)
 {
     struct node_stats stats;
     set_up(witnesses);
@@ -252,8 +238,6 @@ static bool may_discard_after_absence(uint32_t witnesses, bool has_other_history
     ck_assert_int_eq(join(a, cluster_id(cluster, 3 - a - b)), OK);
     for (int i = 0; i < 10; i++, cluster_run(cluster, 1000))
         ck_assert_int_eq(put(a), OK);
-    if (has_other_history)
-        forge_term_history(cluster_node(cluster, a));
     restart(b);
     real_ops = cluster_node(cluster, b)->snapshots->ops;
     struct snapshot_store_ops watched = { watch_submit, real_ops->drain, real_ops->close };
@@ -268,12 +252,6 @@ static bool may_discard_after_absence(uint32_t witnesses, bool has_other_history
 
 TEST(a_state_that_the_snapshot_includes_may_be_discarded_with_two_copies_too)
 {
-    ck_assert(may_discard_after_absence(1 << W | 1 << 3, false));
-    ck_assert(may_discard_after_absence(1 << W, false));
-}
-
-TEST(a_state_that_the_snapshot_may_lack_is_not_discarded)
-{
-    ck_assert(!may_discard_after_absence(1 << W | 1 << 3, true));
-    ck_assert(!may_discard_after_absence(1 << W, true));
+    ck_assert(may_discard_after_absence(1 << W | 1 << 3));
+    ck_assert(may_discard_after_absence(1 << W));
 }

@@ -113,27 +113,6 @@ static raft_index pending_install(const struct memory_disk *disk)
     return index > meta_number(disk, "applied_index") ? index : 0;
 }
 
-/* An installation sets entries aside exactly if they are not committed.  Here no member returns
- * with an old copy, so no state is set aside, as long as the term histories are complete. */
-static void check_set_aside(struct real_world *w, uint32_t i)
-{
-    struct memory_disk *disk = w->node[i].disk;
-    struct raft_position last = disk->erased.last, after = disk->erased.aside.after;
-    if (last.index == 0)
-        return;
-    disk->erased.last.index = 0;
-    bool is_included = last.index <= w->committed && w->entry[last.index].term == last.term;
-    MUST(is_included || disk->erased.aside.what != SET_ASIDE_NOTHING,
-         "n%u drops entry %" PRIu64 " for a snapshot that does not include it", i + 1, last.index);
-    if (disk->erased.aside.what == SET_ASIDE_NOTHING || disk->term > 500)
-        return;
-    MUST(!is_included && disk->erased.aside.what == SET_ASIDE_ENTRIES,
-         "n%u sets aside what the snapshot includes, after entry %" PRIu64, i + 1, after.index);
-    MUST(after.index == 0 || w->entry[after.index].term == after.term,
-         "n%u sets too few entries aside", i + 1);
-    w->coverage[REAL_ENTRIES_SET_ASIDE]++;
-}
-
 /* Only what the state on disk holds, or a verified snapshot that will replace it, may be dropped.
  */
 void real_check_base(struct real_world *w, uint32_t i)
@@ -146,7 +125,6 @@ void real_check_base(struct real_world *w, uint32_t i)
          "the log of n%u begins behind entry %" PRIu64 ", its state on disk ends at entry %" PRIu64,
          i + 1, disk->log.base, applied);
     MUST(disk->log.base <= w->committed, "n%u has dropped entries that nobody committed", i + 1);
-    check_set_aside(w, i);
 }
 
 void real_snapshot_start(struct real_world *w, uint32_t i)

@@ -17,7 +17,6 @@
 #include <raft/raft.h>
 #include <storage/crash_point.h>
 #include <storage/datadir/data_directory.h>
-#include <storage/datadir/set_aside_entries.h>
 #include <storage/files.h>
 #include <storage/lmdb/bulk_load.h>
 #include <storage/lmdb/committer.h>
@@ -36,7 +35,6 @@
 #include <storage/log_store.h>
 #include <storage/meta_rows.h>
 #include <storage/meta_table.h>
-#include <storage/set_aside.h>
 #include <storage/storage.h>
 #include <storage/term_ranges.h>
 #include <storage/writer_thread.h>
@@ -71,7 +69,6 @@ struct rewrite {
 
 struct log_lmdb {
     struct log_store base;
-    const struct data_directory *directory;
     char path[ENV_PATH_MAX];
     /* The LMDB environment that the writer thread uses.  The event loop reads through `reading`.
      * The two differ after a defragmentation: `env` is then the new file, while `reading` stays on
@@ -270,34 +267,6 @@ static bool is_log_job(const struct log_lmdb *log, const struct job_link *link)
     return link != NULL && link != &log->rewrite.link && link != &log->retire;
 }
 
-static bool sets_aside(const struct job_link *link)
-{
-    return ((const struct log_job *)link)->set_aside.what != SET_ASIDE_NOTHING;
-}
-
-/* `job` is about to erase log entries in order to install a snapshot.  This function first copies
- * them to a separate folder, for the operator: if other members have lost data, the snapshot may
- * lack committed writes that these entries contain.
- *
- * Returns false if the disk has no space for the copy.  The job must then wait. */
-static bool set_aside(struct log_lmdb *log, struct log_job *job)
-{
-    struct error_text why;
-    enum err err = set_aside_entries(log->directory, log->env, log->log, &job->set_aside, &why);
-    /* The job may still have to wait for space and run again.  So once the entries are copied,
-     * clear the job's request to set them aside, or they would be copied a second time. */
-    if (err == OK)
-        job->set_aside.what = SET_ASIDE_NOTHING;
-    else if (err != ERR_NO_SPACE)
-        panic(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO, "%s", why.text);
-    else if (!log->committer.blocked)
-        log_error("no space; a write is blocked until space is freed", "why=\"%s\"", why.text);
-    if (err == OK && log->committer.blocked)
-        log_info("a write is no longer blocked", "store=%s", log->committer.name);
-    log->committer.blocked = err != OK;
-    return err == OK;
-}
-
 /* The jobs that are written in one transaction (group commit): those from `first` up to, but
  * excluding, `end`. */
 struct group {
@@ -323,7 +292,7 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
         write_job(log, txn, job, &group->bytes);
         group->entries += job->n;
         group->end = STAILQ_NEXT(group->end, next);
-    } while (is_log_job(log, group->end) && !alone && !sets_aside(group->end) &&
+    } while (is_log_job(log, group->end) && !alone &&
              group->bytes < memory_budget(TRANSACTION_BYTES_MAX));
     group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]){ log->log, log->meta }, 2);
     crash_point("log: before commit");
@@ -338,8 +307,6 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
 static void write_jobs(struct log_lmdb *log, struct job_list *jobs, struct job_list *done)
 {
     struct group group = { .log = log, .before = log->bounds, .first = STAILQ_FIRST(jobs) };
-    if (sets_aside(group.first) && !set_aside(log, (struct log_job *)STAILQ_FIRST(jobs)))
-        return;
     if (!committer_write(&log->committer, ATTEMPT_FIRST, build_group, &group)) {
         log->bounds = group.before;
         return;
@@ -702,7 +669,6 @@ enum err log_lmdb_open(struct data_directory *dir, const struct storage_options 
 {
     struct log_lmdb *log = memory_new(sizeof *log);
     log->base.ops = &ops;
-    log->directory = dir;
     log->committer.allocation.is_witness = dir->identity.witness;
     snprintf(log->path, sizeof log->path, "%s/log", dir->path);
     enum err err = lmdb_env_open(log->path, options->log_map_bytes, false, &log->env, why);

@@ -170,9 +170,6 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     read_limits(tree_get(json, "limits_reached"), out->turned_away);
     read_protections(json, out);
     read_space(tree_get(json, "space"), &out->space);
-    const cJSON *set_aside = tree_get(json, "set_aside");
-    tree_copy_text(set_aside, "data_dir", out->set_aside_dir, sizeof out->set_aside_dir);
-    out->set_aside_states = number(set_aside, "states");
     join_texts(tree_get(json, "can_lead"), ",", out->can_lead, sizeof out->can_lead);
     tree_copy_text(json, "waits_for", out->waits_for, sizeof out->waits_for);
     out->can_vote = tree_is_true(json, "can_vote");

@@ -3,9 +3,7 @@
 #include <tools/doctor/cluster/doctor_space.h>
 
 #include <base/encoding/text.h>
-#include <base/panic.h>
 #include <holdfast/client.h>
-#include <server/directory/directory_advice.h>
 #include <wire/member_report.h>
 
 #include <stdio.h>
@@ -88,22 +86,6 @@ static void check_snapshot_space(struct report *report, const struct observed_cl
             SIZE_TEXT(node->space.largest_snapshot), SIZE_TEXT(leader->space.data));
 }
 
-static void check_set_aside(struct report *report, const struct observed_node *node)
-{
-    char *command = server_tool_command("doctor", node->set_aside_dir), *advice;
-    require_memory(asprintf(&advice, "on its machine, `%s` says how to read that", command) >= 0);
-    if (node->set_aside_states > 0)
-        warning(report, node_label(node), advice,
-                "has set aside %s, which may hold the only copy of acknowledged writes",
-                COUNTED(node->set_aside_states, "former state"));
-    else
-        noted(report, node_label(node), advice,
-              "has set aside log entries; they were never acknowledged, unless a member has lost "
-              "data");
-    free(command);
-    free(advice);
-}
-
 void doctor_check_space(struct report *report, const struct observed_cluster *cluster,
                         const struct observed_node *node)
 {
@@ -112,8 +94,6 @@ void doctor_check_space(struct report *report, const struct observed_cluster *cl
         report_figures(report, node, label);
     if (node->space.known && node->space.largest_snapshot != UINT64_MAX)
         check_snapshot_space(report, cluster, node);
-    if (node->set_aside_dir[0] != '\0')
-        check_set_aside(report, node);
     if (node->compacted_early)
         warning(report, label, "delete keys, or free space on the members' disks",
                 "has compacted the history early within the last ten minutes, because space is "

@@ -134,9 +134,6 @@ struct observed_node {
     struct observed_space space;
     bool lacks_peer_tls, peer_tls_is_optional;
     struct observed_optional client_tls, auth;
-    /* The path of the node's data directory if it contains set-aside data, and otherwise "". */
-    char set_aside_dir[512];
-    uint64_t set_aside_states; /* The number of old states that were set aside. */
 
     bool witness; /* True if the node is a voter that stores no data. */
     /* How long new writes have had fewer copies than usual, because the witness acknowledges them

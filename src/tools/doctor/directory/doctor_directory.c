@@ -16,7 +16,6 @@
 #include <storage/datadir/directory_scan.h>
 #include <storage/meta_table.h>
 #include <storage/readonly.h>
-#include <storage/set_aside.h>
 #include <tools/doctor/directory/directory_check.h>
 #include <tools/doctor/directory/doctor_log.h>
 #include <tools/doctor/directory/doctor_meta.h>
@@ -60,48 +59,12 @@ static void check_leftovers(struct directory_check *check)
               found->other);
 }
 
-/* Reports the folders in which the node saved its old state or log entries before installing a
- * snapshot.  These folders may hold writes that the snapshot lacks. */
-static void check_set_aside(struct directory_check *check)
-{
-    char path[sizeof check->path + 32], *advice;
-    for (unsigned slot = 0; slot < SET_ASIDE_STATES_MAX; slot++) {
-        snprintf(path, sizeof path, "%s/%s", check->path, set_aside_folder(slot));
-        if (access(path, F_OK) != 0)
-            continue;
-        char *recover = server_tool_command("recover", path);
-        require_memory(asprintf(&advice,
-                                "to read it, run `%s`, and start a node with those two flags and "
-                                "free ports; then move the folder away, because this node keeps "
-                                "at most %d",
-                                recover, SET_ASIDE_STATES_MAX) >= 0);
-        warning(check->report, "set aside", advice,
-                "%s has a state that a snapshot replaced: it may hold the only copy of "
-                "acknowledged writes",
-                path);
-        free(recover);
-        free(advice);
-    }
-    if (check->directory.entries_set_aside) {
-        snprintf(path, sizeof path, "%s/" SET_ASIDE_ENTRIES_DIRECTORY, check->path);
-        char *inspect = server_tool_command("inspect log --output=json", path);
-        require_memory(asprintf(&advice, "to read them, run `%s`", inspect) >= 0);
-        noted(check->report, "set aside", advice,
-              "%s has log entries that a snapshot did not include; they were never acknowledged, "
-              "unless a member has lost data",
-              path);
-        free(inspect);
-        free(advice);
-    }
-}
-
 static void check_layout(struct directory_check *check)
 {
     struct report *report = check->report;
     const struct directory_scan *found = &check->directory;
     bool swapping = found->old_state && found->incoming;
     check_leftovers(check);
-    check_set_aside(check);
     if (!found->log)
         problem(report, "directory", directory_check_advice(check),
                 "log/data.mdb is missing: the node's votes and entries are gone");
