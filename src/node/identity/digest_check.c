@@ -131,8 +131,9 @@ static void log_divergence(const struct node *node, enum state_divergence diverg
     else if (divergence == DIVERGENCE_UNDECIDED)
         log_error("the members hold different data and no majority agrees; the affected members "
                   "serve no clients until one does: start the members that are down, or run "
-                  "holdfast recover on the member whose data is right",
-                  "index=%" PRIu64, index);
+                  "holdfast recover on the member whose data is right; if the others serve, keep "
+                  "a copy of this data directory, and replace this member",
+                  "index=%" PRIu64 " see=\"holdfast doctor\"", index);
     else
         log_info("this node's data matches the majority's; serving again", "index=%" PRIu64, index);
 }
@@ -503,7 +504,7 @@ void digest_start(struct node *node)
     if (node_is_diverged(node))
         log_error("this node's data was found to differ from the other members'; it serves no "
                   "clients",
-                  "index=%" PRIu64 " since=%" PRIu64, index,
+                  "index=%" PRIu64 " since=%" PRIu64 " see=\"holdfast doctor\"", index,
                   statemachine_divergence_index(node->sm));
 }
 

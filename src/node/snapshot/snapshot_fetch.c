@@ -33,6 +33,7 @@
 #include <base/progress_report.h>
 #include <base/slice.h>
 #include <node/health/member_health.h>
+#include <node/identity/digest_check.h>
 #include <node/replication/raft_core.h>
 #include <node/shared/configs.h>
 #include <node/shared/modes.h>
@@ -248,9 +249,9 @@ void fetch_wanted(struct node *node)
     uint64_t now = node_now(node);
     if (node->snapshots == NULL || node->leader == 0 || node->leader == node->config.identity.id)
         return;
-    if (node_is_diverged(node) && configs_data_voters(configs_current(node)) == 2)
-        /* Only two members hold data, and their data differs.  No majority shows that this node's
-         * copy is the wrong one, so a snapshot must not overwrite it. */
+    /* No majority has shown that this node's data is the wrong one, and it may be the only copy of
+     * acknowledged writes.  A snapshot would overwrite the data, and end the alarm. */
+    if (statemachine_divergence(node->sm) == DIVERGENCE_UNDECIDED)
         return;
     fetch->wanted_ms = now;
     if (fetch->phase != IDLE || fetch->job_in_flight || now < fetch->next_ms ||
@@ -433,10 +434,13 @@ static bool core_accepts(struct node *node)
     event.installed.members = &members;
     const struct source source = { .configuration = configuration };
     /* This node may have caught up through the log during the fetch. */
-    bool is_newer = fetch->info.index > statemachine_applied(node->sm) &&
-                    fetch->info.revision >= statemachine_revision(node->sm);
-    if (!is_newer)
+    if (fetch->info.index <= statemachine_applied(node->sm))
         return false;
+    /* Revisions never fall, so the sender's log lacks writes that this node has applied. */
+    if (fetch->info.revision < statemachine_revision(node->sm)) {
+        digest_contradicted(node, fetch->info.index);
+        return false;
+    }
     return core_handle(node, &event, &source) == RAFT_OK && core_last_ticket(node) != 0;
 }
 
@@ -533,7 +537,7 @@ static void offer_to_core(struct node *node)
         node->modes.installing = true;
         return;
     }
-    log_info("a fetched snapshot is no longer needed", "index=%" PRIu64, fetch->info.index);
+    log_info("a fetched snapshot is not installed", "index=%" PRIu64, fetch->info.index);
     back_off(node);
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_ABORT });
 }

@@ -15,6 +15,7 @@
 enum { FLUSHED_MS = 2000, SOON_MS = 6000 };
 
 static uint32_t witnesses; /* a set of nodes */
+static uint64_t log_keep;
 
 static struct cluster *reliable_cluster(uint32_t n, uint64_t seed)
 {
@@ -24,6 +25,7 @@ static struct cluster *reliable_cluster(uint32_t n, uint64_t seed)
                                        .delay_max_ms = 2,
                                        .disk_min_ms = 1,
                                        .disk_max_ms = 3,
+                                       .log_keep = log_keep,
                                        .witnesses = witnesses };
     return cluster_new(&options);
 }
@@ -308,6 +310,53 @@ TEST(an_undecided_node_without_peers_serves_again)
     refuses_clients(cluster, only);
     await_divergence(cluster, only, DIVERGENCE_NONE);
     serves(cluster, only);
+    cluster_free(cluster);
+}
+
+/* Returns a cluster whose member `away` is down, and needs a snapshot. */
+static struct cluster *with_member_behind_the_log(uint32_t *away)
+{
+    uint32_t leader;
+    log_keep = 2;
+    struct cluster *cluster = with_data(3, 7, &leader);
+    log_keep = 0;
+    *away = (leader + 1) % 3;
+    raft_index last = raft_last_index(cluster_node(cluster, leader)->raft);
+    cluster_crash(cluster, *away, 0);
+    for (int i = 0; i < 10; i++, cluster_run(cluster, 1000))
+        put_ends(cluster, leader, "2", OK);
+    ck_assert_uint_gt(raft_first_index(cluster_node(cluster, leader)->raft), last + 1);
+    return cluster;
+}
+
+static void keeps_data_and_alarm(struct cluster *cluster, uint32_t node)
+{
+    raft_index applied = statemachine_applied(cluster_node(cluster, node)->sm);
+    cluster_run(cluster, SOON_MS);
+    ck_assert_uint_eq(statemachine_applied(cluster_node(cluster, node)->sm), applied);
+    ck_assert_int_eq(divergence_of(cluster, node), DIVERGENCE_UNDECIDED);
+    refuses_clients(cluster, node);
+    serves(cluster, must_lead(cluster));
+}
+
+TEST(a_snapshot_does_not_overwrite_a_node_that_a_leader_has_contradicted)
+{
+    uint32_t away;
+    struct cluster *cluster = with_member_behind_the_log(&away);
+    cluster_restart(cluster, away);
+    digest_contradicted(cluster_node(cluster, away), 1);
+    keeps_data_and_alarm(cluster, away);
+    cluster_free(cluster);
+}
+
+TEST(a_later_snapshot_with_a_lower_revision_raises_the_alarm)
+{
+    uint32_t away;
+    struct cluster *cluster = with_member_behind_the_log(&away);
+    memory_table_set(cluster_disk(cluster, away), TABLE_META, slice_text("revision"),
+                     slice_text("1000"));
+    cluster_restart(cluster, away);
+    keeps_data_and_alarm(cluster, away);
     cluster_free(cluster);
 }
 
