@@ -7,8 +7,7 @@
  * so a thread never gets an older status after a newer one.
  *
  * The check ignores the timestamps and the latency measurements in the status, so those fields of
- * the copy can be arbitrarily old (see without_clocks in status_push.c).  But if the wall clock is
- * set back, the status is sent, so that the copy's timestamps do not stay in the future. */
+ * the copy can be arbitrarily old (see without_clocks in status_push.c). */
 #ifndef API_STATUS_PUSH_H
 #define API_STATUS_PUSH_H
 

@@ -249,9 +249,7 @@ struct node_status {
     bool has_identities; /* True if the state contains any role or token. */
     bool auth_enabled;
     uint64_t wall_ms;
-    /* The cluster's clock, and that time minus the monotonic clock. */
-    uint64_t clock_ms;
-    int64_t clock_offset_ms;
+    uint64_t clock_ms; /* The cluster's clock. */
     uint32_t heartbeat_ms;
     /* The time since the leader's last message.  It is 0 on the leader, and UINT64_MAX if no leader
      * has been heard yet. */

@@ -270,7 +270,7 @@ struct read_point {
     /* OP_GET and OP_LIST wait until this revision exists, and read the keys as of that revision.  0
      * selects the latest revision. */
     uint64_t revision;
-    /* A point in the past, such as a date or an age.  An age is measured by this node's clock.
+    /* A point in the past, such as a date or an age.  An age waits for the cluster's clock.
      * OP_RESOLVE converts this point to a revision.  OP_GET and OP_LIST read the keys as of this
      * point, unless `revision` is set.  OP_BARRIER only checks that a revision is not in the
      * future. */
@@ -297,7 +297,7 @@ struct read_point {
      *     field `at` named a future revision. */
     uint64_t seen_revision;
     /* The time stamp of `seen_revision`. It is set for OP_RESOLVE, and after ERR_COMPACTED or
-     * ERR_OUT_OF_RANGE. */
+     * ERR_OUT_OF_RANGE.  An OP_BARRIER with an age in `at` returns the cluster's time here. */
     uint64_t seen_time_ms;
     struct when_choices choices; /* Set if `at` was refused with ERR_BAD_REQUEST. */
 

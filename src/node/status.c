@@ -128,7 +128,6 @@ void node_status(const struct node *node, struct node_status *out)
         .heartbeat_ms = node->config.heartbeat_ms,
         .wall_ms = node->host.wall_ms(node->host.arg),
         .clock_ms = cluster_clock_now(node),
-        .clock_offset_ms = cluster_clock_offset_ms(node),
         .log_write_us = log_writer_us(node),
         .disk_stalled = node->modes.disk_stalled,
         .stopping = node->modes.stopping,

@@ -19,11 +19,6 @@
 static struct cluster *cluster;
 static struct rest rest;
 
-static void use_one_thread(struct api_config *config)
-{
-    config->http_threads = 1;
-}
-
 /* Calls count against the budgets only if the server has an `admission`. */
 static void use_budgets_without_threads(struct api_config *config)
 {
@@ -49,30 +44,6 @@ static void tear_down(void)
 }
 
 TEST_SETTINGS(.tear_down = tear_down);
-
-static bool was_pushed(void *unused)
-{
-    (void)unused;
-    const struct status_push *push = &rest.server->workers[1].status_push;
-    return !push->is_superseded && !atomic_load(&push->is_in_flight);
-}
-
-static bool has_pushed_offset(void *offset_ms)
-{
-    const struct status_push *push = &rest.server->workers[1].status_push;
-    return was_pushed(NULL) && push->status.clock_offset_ms == *(int64_t *)offset_ms;
-}
-
-TEST(a_clock_that_is_set_back_reaches_the_http_threads)
-{
-    enum { DAY_MS = 86400 * 1000 };
-    start(use_one_thread);
-    rest_get(&rest, "/status");
-    rest_until(&rest, was_pushed, NULL);
-    int64_t offset_ms = rest.server->workers[1].status_push.status.clock_offset_ms - DAY_MS;
-    cluster_set_clock(cluster, 0, -DAY_MS);
-    rest_until(&rest, has_pushed_offset, &offset_ms);
-}
 
 static bool is_new_stream_open(void *previous)
 {

@@ -262,11 +262,6 @@ uint64_t cluster_clock_applied(const struct node *node)
     return shifted(cluster_clock_now(node), (int64_t)by_ms);
 }
 
-int64_t cluster_clock_offset_ms(const struct node *node)
-{
-    return node->cluster_clock->offset_ms;
-}
-
 bool cluster_clock_is_known(const struct node *node)
 {
     return node->cluster_clock->is_known;

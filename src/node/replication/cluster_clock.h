@@ -38,8 +38,6 @@ bool cluster_clock_fits_state(const struct node *node);
 /* Returns the time with exactly the steps that the state has.  Compare the state's times with this,
  * and only on the leader or if cluster_clock_fits_state. */
 uint64_t cluster_clock_applied(const struct node *node);
-/* Returns the cluster's clock minus the monotonic clock. */
-int64_t cluster_clock_offset_ms(const struct node *node);
 /* Returns false while this node's time is only a guess. */
 bool cluster_clock_is_known(const struct node *node);
 /* Returns true if the next entry that this node stamps would be a step. */

@@ -12,11 +12,13 @@
 #include <auth/auth.h>
 #include <auth/role_edits.h>
 #include <base/blob.h>
+#include <base/config/when.h>
 #include <base/encoding/json.h>
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/slice.h>
 #include <http/http.h>
+#include <node/op.h>
 #include <statemachine/statemachine_auth.h>
 #include <wire/command/command_auth.h>
 #include <wire/command/command_header.h>
@@ -90,32 +92,43 @@ static void on_created(struct call *call)
     call_reply_object(call, 201, &out);
 }
 
-/* Returns the cluster's time.  The status's `clock_ms` goes stale while the node is idle. */
-static uint64_t token_clock_ms(struct call *call)
-{
-    return call_now_ms(call) + (uint64_t)call_node_status(call)->clock_offset_ms;
-}
+static void on_clock_read(struct call *call);
 
-void tokens_post(struct call *call)
+/* `now_ms` is the cluster's time, or 0 if it has not been read yet. */
+static void create_token(struct call *call, uint64_t now_ms)
 {
     struct auth_token token;
     struct problem problem;
     struct cJSON *tree;
     uint64_t ttl_ms;
-    if (token_read(http_request_body(call->http), &tree, &token, &ttl_ms, &problem) &&
-        token_check(&token, &problem)) {
+    if (!token_read(http_request_body(call->http), &tree, &token, &ttl_ms, &problem) ||
+        !token_check(&token, &problem)) {
+        call_fail(call, &problem);
+    } else if (ttl_ms > 0 && now_ms == 0) {
+        call_prepare(call, OP_BARRIER)->read.at = (struct when){ WHEN_AGE, 0 };
+        call_submit_linearizable(call, on_clock_read);
+    } else {
         char *secret = memory_new(TOKEN_TEXT_SIZE + 1);
         call->ctx = secret;
         token_make(&token, secret);
         if (token.certificate)
             memset(token.digest, 0, sizeof token.digest);
         if (ttl_ms > 0)
-            token.expires_ms = token_clock_ms(call) + ttl_ms;
+            token.expires_ms = now_ms + ttl_ms;
         call_write(call, command_encode_token(&token), on_created);
-    } else {
-        call_fail(call, &problem);
     }
     cJSON_Delete(tree);
+}
+
+static void on_clock_read(struct call *call)
+{
+    if (!call_op_failed(call))
+        create_token(call, call->op.read.seen_time_ms);
+}
+
+void tokens_post(struct call *call)
+{
+    create_token(call, 0);
 }
 
 /* ---- DELETE /auth/tokens/{token} */

@@ -400,6 +400,8 @@ bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err
         if (op->read.at.kind == WHEN_REVISION &&
             op->read.at.value > statemachine_revision(node->sm))
             *err = ERR_OUT_OF_RANGE;
+        if (op->read.at.kind == WHEN_AGE)
+            op->read.seen_time_ms = cluster_clock_applied(node);
         return true;
     case OP_GET:
     case OP_LIST:
