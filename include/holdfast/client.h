@@ -203,18 +203,7 @@ struct holdfast_options {
  * then never retried, unless the caller has supplied its own idempotency key. */
 enum { HOLDFAST_NO_IDEMPOTENCY_KEYS = 1 };
 #define HOLDFAST_OPTIONS_INIT                                                                      \
-    { sizeof(struct holdfast_options),                                                             \
-      0,                                                                                           \
-      0,                                                                                           \
-      NULL,                                                                                        \
-      NULL,                                                                                        \
-      NULL,                                                                                        \
-      NULL,                                                                                        \
-      NULL,                                                                                        \
-      false,                                                                                       \
-      0,                                                                                           \
-      NULL,                                                                                        \
-      NULL }
+    { sizeof(struct holdfast_options), 0, 0, NULL, NULL, NULL, NULL, NULL, false, 0, NULL, NULL }
 
 /* Creates a handle for a cluster in *out, without connecting yet.  `options` may be NULL.
  *
@@ -313,8 +302,8 @@ struct holdfast_kv {
     /* How often the key was written since its creation.  A new key has version 1. */
     uint64_t version;
     bool expires; /* True if the key has a time to live, or is bound to a lease. */
-    /* True if `lease_ttl_ms` is only a placeholder, because the key was read at a past revision and
-     * the lease that it had then has ended. */
+    /* True if the key was read at a past revision, and the lease that it had then has ended.
+     * `lease_ttl_ms` is then 0, and `lease` is set even if the key was put with `ttl_ms`. */
     bool lease_ttl_unknown;
     /* The time until the key expires, or 0 if that is not known.  It is reported by:
      *   - holdfast_get, except in a stale read.

@@ -203,7 +203,7 @@ enum {
 
 /* The longest time to live of a lease is about 285 years, as in etcd. */
 #define LEASE_TTL_MAX_MS 9000000000000ULL
-/* The time to live that stands in for an unknown one.  A read of a past revision can find a key
+/* The time to live that stands in for an unknown one.  An export can find a key
  * whose lease has ended since, and the history does not record leases.  An import from etcd can
  * meet a key before its lease. */
 #define LEASE_TTL_UNKNOWN_MS (60 * 1000ULL)

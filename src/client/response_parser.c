@@ -218,7 +218,8 @@ static bool read_kv(struct result *result, const cJSON *json, struct holdfast_kv
     kv->expires = tree_get(json, "lease") != NULL || tree_get(json, "ttl_ms") != NULL;
     kv->lease_ttl_unknown = tree_is_true(json, "lease_ttl_unknown");
     read_number(json, "ttl_ms", &kv->left_ms);
-    if (read_number(json, "lease_ttl_ms", &kv->lease_ttl_ms) && !tree_is_true(json, "own_lease"))
+    bool has_ttl = read_number(json, "lease_ttl_ms", &kv->lease_ttl_ms);
+    if (kv->lease_ttl_unknown || (has_ttl && !tree_is_true(json, "own_lease")))
         kv->lease = read_text(result, json, "lease");
     return true;
 }

@@ -176,7 +176,7 @@ enum err statemachine_read_next_lease(struct statemachine *sm, uint64_t id, stru
 
 enum err statemachine_key_lease(struct statemachine *sm, uint64_t id, struct key_lease *out)
 {
-    struct lease lease = { .info.ttl_ms = id != 0 ? LEASE_TTL_UNKNOWN_MS : 0 };
+    struct lease lease = { 0 };
     enum err err = id != 0 ? end_read(sm, leases_read(sm, id, &lease)) : OK;
     *out = (struct key_lease){ .ttl_ms = lease.info.ttl_ms,
                                .is_own = lease.info.is_own,
@@ -187,23 +187,6 @@ enum err statemachine_key_lease(struct statemachine *sm, uint64_t id, struct key
 enum err statemachine_refuse_overdue(struct statemachine *sm, uint64_t id, uint64_t clock_ms)
 {
     return end_read(sm, leases_refuse_overdue(sm, id, clock_ms, &(uint64_t){ 0 }));
-}
-
-enum err statemachine_listed_lease(struct statemachine *sm, const struct kv_item *listed,
-                                   struct key_lease *out)
-{
-    struct kv_item current;
-    struct blob *value;
-    enum err err = statemachine_key_lease(sm, listed->lease, out);
-    if (err != OK || !out->has_ended)
-        return err;
-    err = statemachine_get(sm, kv_view_at(statemachine_revision(sm)), listed->key, 0, &current,
-                           &value);
-    blob_unref(value);
-    if (err == OK && current.lease != 0)
-        err = statemachine_key_lease(sm, current.lease, out);
-    out->needed_lookup = true;
-    return err == ERR_KEY_NOT_FOUND ? OK : err;
 }
 
 enum err statemachine_find_next_key_expiry(struct statemachine *sm, uint64_t *work)

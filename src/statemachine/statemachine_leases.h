@@ -85,31 +85,18 @@ MUST_CHECK enum err statemachine_read_next_lease(struct statemachine *sm, uint64
 struct key_lease {
     uint64_t ttl_ms; /* The lease's full time to live, or 0 if the key has no lease. */
     bool is_own;     /* True if the lease is an own lease. */
-    /* True if the lease no longer exists.  `ttl_ms` is then a default, LEASE_TTL_UNKNOWN_MS. */
+    /* True if the lease no longer exists, which is possible for an old version of a key.  The other
+     * fields are then zero, because the history does not record leases. */
     bool has_ended;
-    /* True if statemachine_listed_lease had to look up the key's current version, because the lease
-     * of the listed, older version has ended.  The lookup costs extra work.  If it finds a lease,
-     * the fields above describe that current lease, not the ended one. */
-    bool needed_lookup;
 };
 /* Describes the lease `id` to which a key is bound.  An `id` of 0 means that the key has no lease.
- * If the lease has ended, which is possible for an old version of a key, `out->ttl_ms` is set to
- * LEASE_TTL_UNKNOWN_MS.  Fails only with an error of the store. */
+ * Fails only with an error of the store. */
 MUST_CHECK enum err statemachine_key_lease(struct statemachine *sm, uint64_t id,
                                            struct key_lease *out);
 /* Returns ERR_OVERDUE if `id` is an own lease that has run out by `clock_ms`, a time on the
  * lease clock.  Returns OK if `clock_ms` is 0. */
 MUST_CHECK enum err statemachine_refuse_overdue(struct statemachine *sm, uint64_t id,
                                                 uint64_t clock_ms);
-/* Like statemachine_key_lease, for the item `listed`, which was read at a past revision.  *out
- * describes:
- *   - the lease `listed->lease`, if that lease still exists.  Often it does not, because each put
- *     with a time to live replaces the key's lease;
- *   - otherwise the key's current lease, as a substitute.
- *
- * `out->has_ended` is set only if neither lease exists. */
-MUST_CHECK enum err statemachine_listed_lease(struct statemachine *sm, const struct kv_item *listed,
-                                              struct key_lease *out);
 /* Returns the number of granted leases, which LEASES_MAX limits.  Sets *keys to the number of keys
  * that have a lease of either kind. */
 uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys);

@@ -103,6 +103,26 @@ class Commands(SharedCluster):
         self.assertEqual(self.command("import", file, "--partial").returncode, 0)
         self.assertEqual([item.text for item in self.db.list("hand/")], ["4998", "4999"])
 
+    def test_a_key_whose_lease_has_ended_gets_its_present_time_to_live_or_a_minute(self):
+        lease = ask(self.node, "POST", "/leases", {"ttl": "1h"}).json()["lease"]
+        self.db.put("ended/bound", "old", lease=lease)
+        for key in "deleted", "permanent", "replaced":
+            at = self.db.put(f"ended/{key}", "old", ttl=3600)
+        ask(self.node, "DELETE", f"/leases/{lease}")
+        self.db.delete("ended/deleted")
+        self.db.put("ended/permanent", "new")
+        self.db.put("ended/replaced", "new", ttl=7200)
+        file = os.path.join(self.cluster.directory, "ended")
+        self.assertEqual(backup(self.node, file, "--timeout=60s").returncode, 0)
+        for origin in [], [f"--backup={file}"]:
+            exported = self.command("export", *origin, f"--at={at}", "--prefix=ended/")
+            items = [json.loads(line) for line in exported.stdout.splitlines()[:-1]]
+            self.assertEqual([item["ttl_ms"] for item in items], [60_000, 60_000, 60_000, 7200_000], exported)
+            self.assertEqual([item["value"] for item in items], ["old"] * 4)
+            self.assertEqual((items[0]["lease"], items[3].get("lease")), (lease, None))
+            self.assertIn("lacks the time to live of 3 keys", exported.stderr)
+        self.db.batch([holdfast.op.delete_prefix("ended/")])
+
     def test_the_first_line_of_a_lease_sets_its_time_to_live(self):
         items = [
             {"key": f"guessed/{hours}", "value": "", "ttl_ms": hours * 3600_000, "lease": "2" * 16}

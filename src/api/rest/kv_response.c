@@ -42,11 +42,11 @@ static void write_fields(struct json *out, const struct kv_item *item, bool with
     json_u64(out, "version", item->version);
     if (item->lease != 0)
         json_id(out, "lease", item->lease);
-    if (item->lease != 0 && lease != NULL) {
+    if (lease != NULL && lease->has_ended) {
+        json_bool(out, "lease_ttl_unknown", true);
+    } else if (lease != NULL && item->lease != 0) {
         json_u64(out, "lease_ttl_ms", lease->ttl_ms);
         json_bool(out, "own_lease", lease->is_own);
-        if (lease->has_ended)
-            json_bool(out, "lease_ttl_unknown", true);
     }
 }
 

@@ -2,7 +2,11 @@
  * cluster or from a backup.
  *
  * Only one page of keys is in memory at a time.  The last line, with the count and the checksum, is
- * written only if all went well, so `holdfast import` notices an incomplete export. */
+ * written only if all went well, so `holdfast import` notices an incomplete export.
+ *
+ * The history does not record leases, and each put with a time to live ends the key's previous
+ * lease.  So if an exported key's lease has ended, the export uses the time to live that the key
+ * has now, or else LEASE_TTL_UNKNOWN_MS. */
 #include <backup/backup_checksums.h>
 #include <backup/backup_file.h>
 #include <backup/backup_source.h>
@@ -21,6 +25,7 @@
 #include <cli/session/output.h>
 #include <cli/session/session.h>
 #include <holdfast/client.h>
+#include <statemachine/statemachine.h>
 #include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_reads.h>
 #include <wire/kv.h>
@@ -55,13 +60,28 @@ static void warn_of_unknown_ttls(uint64_t n_keys)
 
 /* ---- from a cluster */
 
-static void write_kv(struct export_writer *writer, const struct holdfast_kv *kv)
+/* Returns the result of a request that has failed, or NULL. */
+static struct holdfast_result *write_kv(struct session *session, struct export_writer *writer,
+                                        const struct holdfast_kv *kv, uint64_t *unknown_ttls)
 {
-    struct export_item item = { slice_of(kv->key.data, kv->key.size),
-                                slice_of(kv->value.data, kv->value.size), kv->lease_ttl_ms, 0 };
-    if (kv->lease != NULL && !text_read_id(slice_text(kv->lease), &item.lease))
+    struct holdfast_call call = session->call;
+    call.at = NULL;
+    struct holdfast_result *now =
+        kv->lease_ttl_unknown ? holdfast_get(session->db, kv->key, &call) : NULL;
+    if (now != NULL && now->error != HOLDFAST_OK && now->error != HOLDFAST_NOT_FOUND)
+        return now;
+    const struct holdfast_kv *expiry =
+        now != NULL && now->n_kvs > 0 && now->kvs->expires ? now->kvs : kv;
+    struct export_item item = {
+        slice_of(kv->key.data, kv->key.size), slice_of(kv->value.data, kv->value.size),
+        expiry->lease_ttl_unknown ? LEASE_TTL_UNKNOWN_MS : expiry->lease_ttl_ms, 0
+    };
+    *unknown_ttls += expiry->lease_ttl_unknown;
+    if (expiry->lease != NULL && !text_read_id(slice_text(kv->lease), &item.lease))
         item.lease = 0;
     export_write_item(writer, &item);
+    holdfast_result_free(now);
+    return NULL;
 }
 
 static int export_cluster(struct session *session, struct holdfast_range range,
@@ -85,9 +105,13 @@ static int export_cluster(struct session *session, struct holdfast_range range,
                        : client_fail(session, page);
         }
         for (size_t i = 0; i < page->n_kvs; i++) {
-            write_kv(writer, &page->kvs[i]);
-            if (page->kvs[i].lease_ttl_unknown)
-                unknown_ttls++;
+            struct holdfast_result *failure =
+                write_kv(session, writer, &page->kvs[i], &unknown_ttls);
+            if (failure != NULL) {
+                holdfast_result_free(page);
+                progress_line_clear();
+                return client_fail(session, failure);
+            }
         }
         if (!page->more)
             export_write_end(writer, page->revision);
@@ -105,9 +129,6 @@ static int export_cluster(struct session *session, struct holdfast_range range,
 struct backup_export {
     struct slice prefix, match;
     struct export_writer *writer;
-    /* The number of exported keys whose time to live is unknown.  A backup keeps old revisions of
-     * keys, but not leases that have ended.  So a key from an old revision may refer to a lease
-     * that is gone. */
     uint64_t unknown_ttls;
 };
 
@@ -115,11 +136,20 @@ static enum err write_stored_key(struct backup_export *export, struct statemachi
                                  const struct kv_item *kv)
 {
     struct key_lease lease;
-    enum err err = statemachine_listed_lease(sm, kv, &lease);
-    if (err != OK)
+    struct kv_item now = { 0 };
+    struct blob *value = NULL;
+    enum err err = statemachine_key_lease(sm, kv->lease, &lease);
+    if (err == OK && lease.has_ended)
+        err = statemachine_get(sm, kv_view_at(statemachine_revision(sm)), kv->key, 0, &now, &value);
+    blob_unref(value);
+    if (err == OK && now.lease != 0)
+        err = statemachine_key_lease(sm, now.lease, &lease);
+    if (err != OK && err != ERR_KEY_NOT_FOUND)
         return err;
-    if (lease.has_ended)
+    if (lease.has_ended) {
+        lease.ttl_ms = LEASE_TTL_UNKNOWN_MS;
         export->unknown_ttls++;
+    }
     export_write_item(export->writer, &(struct export_item){ kv->key, kv->value, lease.ttl_ms,
                                                              lease.is_own ? 0 : kv->lease });
     return OK;

@@ -237,7 +237,7 @@ static struct holdfast_result *send_put(const struct importer *importer,
     if (found->error != HOLDFAST_OK)
         return found;
     bool key_exists = found->n_kvs == 1 && found->kvs->key.size == op->key.size;
-    bool may_replace = op->lease == NULL && key_exists && found->kvs->lease_ttl_ms == 0;
+    bool may_replace = op->lease == NULL && key_exists && !found->kvs->expires;
     call.conditional = true;
     /* If the key may be replaced, require that it is unchanged since the lookup.  Otherwise require
      * that it is absent (`if_revision` 0).  If the condition is false, the put fails with

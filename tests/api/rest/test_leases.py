@@ -144,15 +144,21 @@ class Leases(SharedCluster):
         self.assertEqual(node.get("etcd/a").status, 404)
         self.assertEqual(etcd("lease/timetolive", ID=lease)["TTL"], "-1")
 
-    def test_a_later_page_has_the_ttl_of_a_key_that_was_put_again_meanwhile(self):
-        """An export reads such pages, and its import must not shorten the time to live."""
+    def test_a_read_of_the_past_invents_no_ttl_for_a_lease_that_has_ended(self):
         node = self.cluster.nodes[0]
-        for key in "paged/a", "paged/b":
-            node.put(key, b"old", "?ttl=720h")
+        for key in "a", "deleted", "kept", "permanent", "replaced":
+            revision = node.put(f"paged/{key}", b"old", "?ttl=720h").json()["revision"]
         cursor = node.request("GET", "/kv?prefix=paged/&limit=1").json()["cursor"]
-        node.put("paged/b", b"new", "?ttl=720h")
-        (item,) = node.request("GET", f"/kv?prefix=paged/&limit=1&cursor={cursor}").json()["kvs"]
-        self.assertEqual((item["value"], item["lease_ttl_ms"], item["own_lease"]), ("old", 720 * 3600_000, True))
+        node.request("DELETE", "/kv/paged/deleted")
+        node.put("paged/permanent", b"new")
+        node.put("paged/replaced", b"new", "?ttl=1h")
+        later_page = node.request("GET", f"/kv?prefix=paged/&cursor={cursor}").json()["kvs"]
+        past_list = node.request("GET", f"/kv?prefix=paged/&revision={revision}").json()["kvs"][1:]
+        past_gets = [node.get(item["key"], f"?at={revision}").json() for item in past_list]
+        unknown, known = {"lease_ttl_unknown": True}, {"lease_ttl_ms": 720 * 3600_000, "own_lease": True}
+        for items in later_page, past_list, past_gets:
+            shown = [{name: item[name] for name in unknown | known if name in item} for item in items]
+            self.assertEqual(shown, [unknown, known, unknown, unknown])
 
     def test_a_write_can_keep_the_ttl(self):
         node = self.cluster.nodes[0]

@@ -39,8 +39,6 @@ enum {
     LARGE_VALUE = 64 * 1024,
     WORK_NEXT_LEASE = 2,
     WORK_READ_LEASE = 16,
-    /* Looking up a key costs an extra key.size / KEY_BYTES_PER_WORK units of processor time. */
-    KEY_BYTES_PER_WORK = 64,
     PAST_LOOKUPS_WORK_MAX = WORK_PER_ITERATION / 4,
     /* If a get needs a disk page that is not cached, the page is fetched in the background and the
      * get is retried.  The page may be evicted again before the retry.  After this many attempts,
@@ -226,9 +224,7 @@ static bool add_leases(struct node *node, struct list_op *list, uint64_t *work, 
             continue;
         if (list->leases == NULL)
             list->leases = memory_new_array(list->page.n, sizeof *list->leases);
-        *err = statemachine_listed_lease(node->sm, &item, &list->leases[i]);
-        if (list->leases[i].needed_lookup)
-            *work = saturating_sub(*work, 2 * WORK_READ_LEASE + item.key.size / KEY_BYTES_PER_WORK);
+        *err = statemachine_key_lease(node->sm, item.lease, &list->leases[i]);
         *work = saturating_sub(*work, WORK_READ_LEASE +
                                           WORK_PER_US * (node->state->waited_us - waited_us));
         if (*work == 0)
