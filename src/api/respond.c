@@ -684,14 +684,12 @@ static void redirect_to_leader(struct call *call)
 
 const char *call_error_text(struct call *call, enum err err)
 {
-    const struct node_status *status = worker_node_status(call->worker);
-    const struct obstacle *fault = obstacles_first_fault(&status->obstacles);
-    if (fault != NULL && (err == ERR_SHUTTING_DOWN || err == ERR_NO_SPACE))
-        return fault->why;
-    /* A node without a fault turns a request away only in reads_submit_auth_recheck. */
-    if (err == ERR_SHUTTING_DOWN && !call->worker->stopping && !status->stopping)
-        return "this node could not catch up with the leader in time";
-    return err_text(err);
+    if (err == ERR_SHUTTING_DOWN && !call->submitted && call->op.err == err && call->op.why != NULL)
+        return call->op.why;
+    const struct obstacle *fault =
+        obstacles_first_fault(&worker_node_status(call->worker)->obstacles);
+    bool is_from_fault = err == ERR_SHUTTING_DOWN || err == ERR_NO_SPACE;
+    return is_from_fault && fault != NULL ? fault->why : err_text(err);
 }
 
 void call_explain_unverified(enum err err, const char *why, struct problem *problem)
@@ -700,16 +698,6 @@ void call_explain_unverified(enum err err, const char *why, struct problem *prob
                 "check the token for a typing error; if it is right, ask another node, or use a "
                 "root token",
                 "this token or client certificate is unknown here, but may be new: %s", why);
-}
-
-/* Returns true if the node has put off its decision on the access of `op`, and has then given up on
- * catching up. */
-static bool is_unverified(const struct op *op)
-{
-    enum credential_kind kind = op->credential.kind;
-    return (op->err == ERR_NO_LEADER || op->err == ERR_SHUTTING_DOWN) &&
-           (kind == CREDENTIAL_TOKEN || kind == CREDENTIAL_CERTIFICATE) &&
-           op->read.stage == READ_AUTH_RECHECK;
 }
 
 void call_fail_op(struct call *call)
@@ -756,13 +744,8 @@ void call_fail_op(struct call *call)
                     "use the root token; if there is none, restart this node with "
                     "--root-token-file=FILE",
                     "this node has no leader, and may be too far behind to verify this identity");
-    if (is_unverified(op) && op->identity[0] == '\0')
-        call_explain_unverified(
-            op->err, fault != NULL ? fault->why : call_error_text(call, op->err), &problem);
-    else if (is_unverified(op) && op->why != NULL)
-        problem_set(&problem, op->err, "ask another node",
-                    "this node cannot catch up with a leader, and in its own state %s lacks %s",
-                    op->identity, op->why);
+    if (op->is_unverified)
+        call_explain_unverified(op->err, op->why, &problem);
     /* ERR_NO_LEADER can also mean that this node has a fault, such as a damaged state.  In that
      * case, name the fault in the error, so that the client does not assume an ordinary election.
      * A fault may need an operator, and it blocks even stale reads. */

@@ -339,7 +339,7 @@ void node_submit(struct node *node, struct op *op)
     op_clear_result(op);
     op->err = OK;
     op->outcome = OUTCOME_NOT_APPLIED;
-    op->elsewhere = false;
+    op->elsewhere = op->is_unverified = false;
     if (op->type == OP_KEEPALIVE)
         leases_encode_keepalive(op);
     if (op->read.consistency == CONSISTENCY_SERIALIZABLE && node_can_catch_up(node))

@@ -643,6 +643,8 @@ struct op {
     /* True if the request failed with ERR_NO_LEADER because the submitter set `at_leader` and
      * another node is the leader.  The leader's address is then in op->status->leader_http. */
     bool elsewhere;
+    /* True if this node does not know the credential, and could not catch up.  `why` says why. */
+    bool is_unverified;
     /* After ERR_FORBIDDEN, this names the missing permission. After other errors, it is a message
      * for the client, or NULL. */
     char *why;

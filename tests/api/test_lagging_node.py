@@ -236,7 +236,7 @@ class LaggingNode(unittest.TestCase):
             self.rest("GET", "/history?key=k&consistency=stale", token=token),
         )
 
-    def test_a_node_that_cannot_catch_up_says_so_until_it_gives_up(self):
+    def test_a_node_that_cannot_catch_up_does_not_blame_a_known_token(self):
         self.prepare_auth()
         call(self.leader, "AuthEnable", ROOT)
         set_role(self.leader, "app")
@@ -244,7 +244,8 @@ class LaggingNode(unittest.TestCase):
         self.begin_lag()
         refusal = self.follower.request("GET", "/kv/k?consistency=stale", None, headers)
         self.assertEqual(refusal.status, 503)
-        self.assertIn(b"in its own state app lacks read", refusal.body)
+        self.assertRegex(refusal.json()["error"]["message"], "could not catch up|no leader")
+        self.assertNotIn(b"root token", refusal.body)
 
     def test_that_authentication_is_enabled(self):
         known = self.prepare_auth()

@@ -142,8 +142,7 @@ struct rpc_error rpc_error_of(struct call *call, enum err err, const char *messa
         return error_of(err, message);
     if (call->is_write && is_from_go_client(call->rpc))
         return ETCD_WRITE_ELSEWHERE;
-    return (struct rpc_error){ GRPC_UNAVAILABLE,
-                               message != NULL ? message : call_error_text(call, err) };
+    return (struct rpc_error){ GRPC_UNAVAILABLE, message };
 }
 
 void rpc_fail(struct call *call, struct rpc_error error)

@@ -541,6 +541,30 @@ TEST(unauthenticated_requests_are_refused_before_they_wait)
     cluster_free(cluster);
 }
 
+LOOP_TEST(a_recheck_that_cannot_catch_up_records_why, 0, 2)
+{
+    struct cluster *cluster = guarded(11);
+    uint32_t follower = (uint32_t)(cluster_leader(cluster) + 1) % 3;
+    bool is_known = _i == 1; /* but it lacks the permission */
+    struct request request = new_request(cluster, follower, token(is_known ? READER : 99), OP_GET);
+    request.op.get.key = slice_text("other");
+    request.op.deadline_ms = cluster_now(cluster) + 1;
+    cluster_link(cluster, follower, (uint32_t)cluster_leader(cluster), false);
+    ck_assert_int_eq(submit(&request), ERR_SHUTTING_DOWN);
+    ck_assert_str_eq(request.why, "this node could not catch up with the leader in time");
+    ck_assert(request.op.is_unverified == !is_known);
+
+    cluster_isolate(cluster, follower, true);
+    cluster_run(cluster, 5000);
+    request.done = false;
+    request.op.get.key = slice_text("other");
+    request.op.deadline_ms = cluster_now(cluster) + 5000;
+    ck_assert_int_eq(submit(&request), ERR_NO_LEADER);
+    ck_assert_ptr_nonnull(strstr(request.why, "knows no leader"));
+    ck_assert(request.op.is_unverified == !is_known);
+    cluster_free(cluster);
+}
+
 /* Without a leader a node cannot know whether a token that is not known here is valid. */
 TEST(unauthenticated_requests_do_not_use_the_capacity_of_valid_clients)
 {

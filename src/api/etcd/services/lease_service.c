@@ -10,6 +10,7 @@
 #include <api/etcd/rpc.h>
 #include <api/etcd/rpc_stream.h>
 #include <api/etcd/services/services.h>
+#include <api/respond.h>
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/slice.h>
@@ -107,7 +108,7 @@ static void respond_to_renewal(struct call *call, struct call *child)
     else if (op->err == ERR_NO_LEASE)
         send_renewal(call, renewal->id, 0);
     else
-        rpc_fail(call, rpc_error_of(call, op->err, NULL));
+        rpc_fail(call, rpc_error_of(call, op->err, call_error_text(child, op->err)));
     /* Have receive_keepalives run again, if it must resume reading or finish the stream. */
     bool has_stopped_reading = *in_flight == RENEWALS_MAX;
     if (has_stopped_reading || stream_input_ended(call))

@@ -22,6 +22,7 @@
 #include <api/etcd/rpc.h>
 #include <api/etcd/rpc_stream.h>
 #include <api/etcd/services/services.h>
+#include <api/respond.h>
 #include <auth/auth.h>
 #include <base/arithmetic.h>
 #include <base/blob.h>
@@ -449,7 +450,8 @@ static void fail(struct watcher *watcher, enum err err, bool is_new)
     } else if (err == ERR_UNAUTHENTICATED && is_new && !ignored_token) {
         response.cancel_reason = denial_text(auth_error, text);
     } else {
-        rpc_fail(watcher->stream, rpc_error_of(watcher->stream, err, NULL));
+        rpc_fail(watcher->stream,
+                 rpc_error_of(watcher->stream, err, call_error_text(watcher->call, err)));
         return;
     }
     cancel(watcher, response);

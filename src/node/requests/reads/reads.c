@@ -25,6 +25,7 @@
 #include <node/apply/apply_log.h>
 #include <node/fair_queue.h>
 #include <node/health/serving.h>
+#include <node/obstacle.h>
 #include <node/op_list.h>
 #include <node/replication/raft_core.h>
 #include <node/requests/access.h>
@@ -121,12 +122,27 @@ static void leave(struct node *node, struct op *op)
     op->deadline_ms = op->read.saved_deadline_ms;
 }
 
-static void done(struct node *node, struct op *op, enum err err, uint64_t staleness_ms)
+/* Records in `op` why its recheck could not catch up, and returns the error for the client. */
+static enum err give_up_recheck(struct node *node, struct op *op, enum err err)
 {
+    struct obstacles obstacles;
+    enum credential_kind kind = op->credential.kind;
+    serving_obstacles(node, &obstacles);
+    const struct obstacle *fault = obstacles_first_fault(&obstacles);
+    op_set_why(op,
+               fault != NULL ? fault->why : "this node could not catch up with the leader in time");
+    op->is_unverified =
+        (kind == CREDENTIAL_TOKEN || kind == CREDENTIAL_CERTIFICATE) && op->identity[0] == '\0';
     /* A recheck has a short deadline of its own, which the client cannot extend.  So send the
      * client to another node. */
-    if (err == ERR_TIMEOUT && op->read.stage == READ_AUTH_RECHECK)
-        err = ERR_SHUTTING_DOWN;
+    return err == ERR_TIMEOUT ? ERR_SHUTTING_DOWN : err;
+}
+
+static void done(struct node *node, struct op *op, enum err err, uint64_t staleness_ms)
+{
+    if (op->read.stage == READ_AUTH_RECHECK &&
+        (err == ERR_TIMEOUT || err == ERR_NO_LEADER || err == ERR_SHUTTING_DOWN))
+        err = give_up_recheck(node, op, err);
     leave(node, op);
     op->read.staleness_ms = staleness_ms;
     node_complete(node, op, err);
