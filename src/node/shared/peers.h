@@ -77,6 +77,7 @@ struct peer {
     uint64_t damaged_snapshot;
     /* No new snapshot is created for the peer before this time (snapshot_send.c). */
     uint64_t next_snapshot_ms;
+    const char *snapshot_refusal; /* Why its last request for a snapshot was refused, or NULL. */
 
     /* The members compare digests of their data (digest_check.c).  These fields hold this peer's
      * answer in the current comparison, and what was done about it. */

@@ -21,6 +21,7 @@
 #include <base/progress_report.h>
 #include <node/apply/apply_log.h>
 #include <node/health/serving.h>
+#include <node/obstacle.h>
 #include <node/replication/raft_core.h>
 #include <node/shared/configs.h>
 #include <node/shared/modes.h>
@@ -72,6 +73,8 @@ enum {
      * this number. */
     IDLE_CHECKS = 8,
 };
+
+static const char ALL_IN_USE[] = "other transfers use all slots";
 
 struct snapshot {
     enum { FILE_NONE, FILE_CREATING, FILE_READY, FILE_DROPPING } state;
@@ -178,6 +181,18 @@ static void reply_retry_later(struct node *node, raft_id to, uint64_t request, u
     struct frame frame = { .type = FRAME_SNAPSHOT_OPEN_REPLY, .request = request };
     frame.snapshot_open_reply.wait_ms = wait_ms;
     peers_send(node, to, LANE_CONTROL, &frame);
+}
+
+/* A follower repeats its request, so only a change of the reason is logged.  `why` must be a static
+ * string, or NULL if the request was accepted. */
+static void log_refusal(struct node *node, raft_id to, const char *why)
+{
+    struct peer *peer = peers_find(node, to);
+    if (peer == NULL || peer->snapshot_refusal == why)
+        return;
+    peer->snapshot_refusal = why;
+    if (why != NULL)
+        log_info("cannot send a snapshot now", "to=%016" PRIx64 " why=\"%s\"", to, why);
 }
 
 static void reply_opened(struct node *node, const struct receiver *receiver)
@@ -439,9 +454,9 @@ static unsigned files_of_backups(const struct snapshot_sender *s)
 }
 
 /* Chooses the snapshot that `receiver` will download.  Prefers a snapshot that is ready, then one
- * that is being created, and otherwise starts a new one.  Returns false if none of that is possible
- * now. */
-static bool choose_snapshot(struct node *node, struct receiver *receiver)
+ * that is being created, and otherwise starts a new one.  Returns NULL, or why none of that is
+ * possible now. */
+static const char *choose_snapshot(struct node *node, struct receiver *receiver)
 {
     struct snapshot *files = node->sender->files, *chosen = NULL, *slot = NULL;
     unsigned taken = receiver->follower == 0 ? files_of_backups(node->sender) : 0;
@@ -461,7 +476,7 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
                      "snapshots=%d backups=%" PRIu32, BACKUP_FILES_MAX, node->sender->n_backups);
         receiver->wait_logged = true;
         free_stalled_snapshot(node, taken);
-        return false;
+        return ALL_IN_USE;
     }
     if (chosen == NULL) {
         /* A new snapshot is needed.  To make space, start deleting the snapshots that have no
@@ -469,11 +484,16 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
          * slots. */
         sender_drop_unused(node);
         const struct peer *peer = peers_find(node, receiver->follower);
-        bool paused = peer != NULL && node_now(node) < peer->next_snapshot_ms;
-        if (slot == NULL || paused || !is_flushed_for(node, receiver) ||
-            !modes_can_create_snapshot(node) ||
-            !fits(receiver, space_last_sample(node)->state.used_bytes))
-            return false;
+        if (slot == NULL)
+            return ALL_IN_USE;
+        if (peer != NULL && node_now(node) < peer->next_snapshot_ms)
+            return "the last snapshot for that member was made only just now";
+        if (!modes_can_create_snapshot(node))
+            return "this node is installing a snapshot itself";
+        if (!is_flushed_for(node, receiver))
+            return "this node has not flushed a state that is recent enough";
+        if (!fits(receiver, space_last_sample(node)->state.used_bytes))
+            return "that member lacks the space for it";
         create_snapshot(node, slot, receiver->follower);
         chosen = slot;
     }
@@ -483,7 +503,7 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
     receiver->snapshot = chosen;
     if (chosen->state == FILE_READY)
         open_snapshot(node, receiver);
-    return true;
+    return NULL;
 }
 
 /* ---- requests */
@@ -491,8 +511,11 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
 void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
 {
     struct snapshot_sender *s = node->sender;
-    if (node->snapshots == NULL || serving_refusal(node, GATE_DATA) != OK)
+    const struct obstacle *obstacle = serving_obstacle_at(node, GATE_DATA);
+    if (node->snapshots == NULL || obstacle != NULL) {
+        log_refusal(node, from, obstacle != NULL ? obstacle->why : "this node keeps no snapshots");
         return;
+    }
     struct receiver *receiver = find_follower(s, from);
     /* If the follower repeats its request while its snapshot is still being created, reply that it
      * must ask again later. */
@@ -509,6 +532,7 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
     apply_demand_flush(node, max_u64(min_snapshot_index(node), useful), 0);
     if (receiver == NULL)
         receiver = find_follower(s, 0);
+    const char *refusal = ALL_IN_USE;
     if (receiver != NULL) {
         const struct receiver before = *receiver;
         *receiver = (struct receiver){ .number = ++node->next_request,
@@ -517,22 +541,22 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
                                        .request = frame->request,
                                        .applied = frame->snapshot_open.applied,
                                        .max_size = frame->snapshot_open.max_size };
-        if (choose_snapshot(node, receiver)) {
-            /* If this node's disk is slow, the follower may time out and reopen the same snapshot
-             * while this node is still reading chunks for it.  Those reads are tagged with the old
-             * `receiver->number`.  Keep that number, so that the chunks are not discarded and read
-             * again. */
-            if (receiver->snapshot == before.snapshot)
-                receiver->number = before.number;
-            /* Creating a snapshot can take long, and a node that repairs its state would take
-             * silence as a reason to ask another peer. */
-            if (receiver->opening)
-                reply_retry_later(node, from, frame->request, SNAPSHOT_CREATING_MS);
-            return;
-        }
-        *receiver = (struct receiver){ 0 };
+        refusal = choose_snapshot(node, receiver);
+        /* If this node's disk is slow, the follower may time out and reopen the same snapshot
+         * while this node is still reading chunks for it.  Those reads are tagged with the old
+         * `receiver->number`.  Keep that number, so that the chunks are not discarded and read
+         * again. */
+        if (refusal != NULL)
+            *receiver = (struct receiver){ 0 };
+        else if (receiver->snapshot == before.snapshot)
+            receiver->number = before.number;
     }
-    reply_retry_later(node, from, frame->request, SNAPSHOT_RETRY_MS);
+    log_refusal(node, from, refusal);
+    /* Creating a snapshot can take long, and a node that repairs its state would take silence as a
+     * reason to ask another peer. */
+    if (refusal != NULL || receiver->opening)
+        reply_retry_later(node, from, frame->request,
+                          refusal != NULL ? SNAPSHOT_RETRY_MS : SNAPSHOT_CREATING_MS);
 }
 
 static struct chunk *free_chunk(struct snapshot_sender *s)

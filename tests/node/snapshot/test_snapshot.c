@@ -12,6 +12,8 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
 
 enum { KEEP = 20 };
 
@@ -579,6 +581,47 @@ TEST(no_snapshot_is_made_of_an_empty_state)
     cluster_inject_frame(cluster, follower, leader, frame_encode(&request));
     cluster_run(cluster, 100);
     ck_assert_uint_eq(stats_of(cluster, leader).snapshot_copies, 1);
+    cluster_free(cluster);
+}
+
+/* Sends the same request three times, and returns how many lines of the log then contain `text`. */
+static unsigned count_logged(struct cluster *cluster, uint32_t from, uint32_t to,
+                             const struct frame *request, const char *text)
+{
+    char line[1024];
+    unsigned n = 0;
+    FILE *file = tmpfile();
+    int before = dup(STDERR_FILENO);
+    ck_assert(file != NULL && dup2(fileno(file), STDERR_FILENO) >= 0);
+    log_set_level(LOG_LEVEL_INFO);
+    for (int i = 0; i < 3; i++) {
+        cluster_inject_frame(cluster, from, to, frame_encode(request));
+        cluster_run(cluster, 10);
+    }
+    log_set_level(LOG_LEVEL_ERROR);
+    dup2(before, STDERR_FILENO);
+    close(before);
+    rewind(file);
+    while (fgets(line, sizeof line, file) != NULL)
+        n += strstr(line, "cannot send a snapshot") != NULL && strstr(line, text) != NULL;
+    fclose(file);
+    return n;
+}
+
+TEST(each_reason_for_refusing_a_snapshot_is_logged_once)
+{
+    struct cluster *cluster = new_cluster(3, 53, KEEP);
+    uint32_t leader = must_lead(cluster), follower = (leader + 1) % 3;
+    struct frame request = { .type = FRAME_SNAPSHOT_OPEN, .request = 1 };
+    must_write(cluster, leader, 0, 10);
+    cluster_run(cluster, 3000);
+    request.snapshot_open.applied = 1000;
+    ck_assert_uint_eq(count_logged(cluster, follower, leader, &request, "recent enough"), 1);
+    request.snapshot_open.applied = 0;
+    request.snapshot_open.max_size = 1;
+    ck_assert_uint_eq(count_logged(cluster, follower, leader, &request, "lacks the space"), 1);
+    request.snapshot_open.max_size = 0;
+    ck_assert_uint_eq(count_logged(cluster, follower, leader, &request, ""), 0);
     cluster_free(cluster);
 }
 
