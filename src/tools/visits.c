@@ -4,10 +4,15 @@
 #include <base/encoding/json_tree.h>
 #include <base/os/address.h>
 #include <base/os/clock.h>
+#include <base/os/thread.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <string.h>
+
+/* A request that fails without a response, and only after this long, counts as timed out.  Its
+ * error does not always show that, because a machine that is off is merely unreachable. */
+enum { SILENCE_MS = 500 };
 
 /* ---- Who has answered */
 
@@ -81,6 +86,7 @@ void visits_init(struct visits *visits, struct holdfast *db, const struct holdfa
 {
     visits->db = db;
     visits->call = call != NULL ? *call : (struct holdfast_call)HOLDFAST_CALL_INIT;
+    visits->earlier = NULL;
     visits->n = 0;
 }
 
@@ -90,28 +96,61 @@ void visits_fini(struct visits *visits)
         holdfast_result_free(visits->at[--visits->n].status);
 }
 
-static const struct visit *add(struct visits *visits, const char url[HOLDFAST_URL_MAX],
-                               bool is_endpoint)
+bool visit_was_silent(const struct visit *visit)
 {
-    if (visits->n == HOLDFAST_NODES_MAX)
-        return NULL;
-    struct visit *visit = &visits->at[visits->n++];
-    struct holdfast_call call = visits->call;
-    call.node = url;
-    memcpy(visit->url, url, sizeof visit->url);
-    visit->is_endpoint = is_endpoint;
-    visit->asked_ms = clock_wall_ms();
-    visit->status = holdfast_status(visits->db, &call);
-    visit->answered_ms = clock_wall_ms();
-    return visit;
+    return visit->status->http_status == 0 && visit->answered_ms >= visit->asked_ms + SILENCE_MS;
 }
 
-void visits_add_endpoints(struct visits *visits)
+static void add(struct visits *visits, const char url[HOLDFAST_URL_MAX], bool is_endpoint)
 {
-    char urls[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX];
-    size_t n = holdfast_nodes(visits->db, urls, HOLDFAST_ENDPOINTS_MAX);
-    for (size_t i = 0; i < n; i++)
-        add(visits, urls[i], true);
+    if (visits->n == HOLDFAST_NODES_MAX)
+        return;
+    struct visit *visit = &visits->at[visits->n++];
+    *visit = (struct visit){ .is_endpoint = is_endpoint };
+    memcpy(visit->url, url, sizeof visit->url);
+    for (size_t i = 0; visits->earlier != NULL && i < visits->earlier->n; i++) {
+        struct visit *before = &visits->earlier->at[i];
+        if (strcmp(before->url, url) == 0 && before->status != NULL && visit_was_silent(before)) {
+            *visit = *before;
+            before->status = NULL;
+        }
+    }
+}
+
+struct asker {
+    const struct visits *visits;
+    struct visit *visit;
+    pthread_t thread;
+};
+
+static void *ask(void *arg)
+{
+    const struct asker *asker = arg;
+    struct visit *visit = asker->visit;
+    struct holdfast_call call = asker->visits->call;
+    call.node = visit->url;
+    visit->asked_ms = clock_wall_ms();
+    visit->status = holdfast_status(asker->visits->db, &call);
+    visit->answered_ms = clock_wall_ms();
+    return NULL;
+}
+
+/* Gets the statuses that are missing, each on a thread of its own if possible. */
+static void ask_all(struct visits *visits)
+{
+    struct asker askers[HOLDFAST_NODES_MAX];
+    size_t n = 0;
+    for (size_t i = 0; i < visits->n; i++) {
+        if (visits->at[i].status != NULL)
+            continue;
+        askers[n] = (struct asker){ .visits = visits, .visit = &visits->at[i] };
+        if (thread_start(&askers[n].thread, "visit", ask, &askers[n]))
+            n++;
+        else
+            ask(&askers[n]);
+    }
+    while (n > 0)
+        pthread_join(askers[--n].thread, NULL);
 }
 
 bool visit_is_allowed(const char *source_url, const char *http_addr)
@@ -131,19 +170,41 @@ const struct visit *visits_add_address(struct visits *visits, const struct holdf
 {
     char url[HOLDFAST_URL_MAX];
     visit_url(info->node, http_addr, url);
-    return http_addr[0] != '\0' ? add(visits, url, false) : NULL;
+    if (http_addr[0] == '\0')
+        return NULL;
+    add(visits, url, false);
+    ask_all(visits);
+    return visits_at(visits, http_addr);
 }
 
-void visits_add_members(struct visits *visits, const struct holdfast_result *info)
+static bool is_needed(const struct visits *visits, const struct holdfast_result *info,
+                      const struct visit *visit)
 {
-    for (size_t i = 0; i < info->n_members; i++) {
-        const struct holdfast_member *member = &info->members[i];
-        if (visits_at(visits, member->http_addr) != NULL ||
-            !visit_is_allowed(info->node, member->http_addr))
+    for (size_t i = 0; i < info->n_members; i++)
+        if (visits_at(visits, info->members[i].http_addr) == visit &&
+            visits_find(visits, info, &info->members[i]) == NULL)
+            return true;
+    return visit_is_trusted(visit, info);
+}
+
+void visits_ask(struct visits *visits, const struct holdfast_result *info, bool only_endpoints)
+{
+    char urls[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX], url[HOLDFAST_URL_MAX];
+    size_t first = visits->n;
+    size_t n = first == 0 ? holdfast_nodes(visits->db, urls, HOLDFAST_ENDPOINTS_MAX) : 0;
+    for (size_t i = 0; i < n; i++)
+        add(visits, urls[i], true);
+    for (size_t i = 0; !only_endpoints && i < info->n_members; i++) {
+        const char *http_addr = info->members[i].http_addr;
+        visit_url(info->node, http_addr, url);
+        if (visits_at(visits, http_addr) == NULL && visit_is_allowed(info->node, http_addr))
+            add(visits, url, false);
+    }
+    ask_all(visits);
+    for (size_t i = visits->n; i-- > first;) {
+        if (is_needed(visits, info, &visits->at[i]))
             continue;
-        const struct visit *visit = visits_add_address(visits, info, member->http_addr);
-        if (visit != NULL && !visit_is_trusted(visit, info) &&
-            visits_find(visits, info, member) != NULL)
-            holdfast_result_free(visits->at[--visits->n].status);
+        holdfast_result_free(visits->at[i].status);
+        memmove(&visits->at[i], &visits->at[i + 1], (--visits->n - i) * sizeof visits->at[i]);
     }
 }

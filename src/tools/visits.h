@@ -24,6 +24,9 @@ struct visit {
 struct visits {
     struct holdfast *db;
     struct holdfast_call call;
+    /* If not NULL, an address that was silent in those visits is not asked again.  Its status moves
+     * here. */
+    struct visits *earlier;
     struct visit at[HOLDFAST_NODES_MAX];
     size_t n;
 };
@@ -31,10 +34,9 @@ struct visits {
 /* Visits nothing yet.  `call` gives the timeout of each visit, and may be NULL. */
 void visits_init(struct visits *visits, struct holdfast *db, const struct holdfast_call *call);
 void visits_fini(struct visits *visits);
-void visits_add_endpoints(struct visits *visits);
-/* Visits the allowed addresses that have no visit yet.  A visit that finds no member is dropped
- * if the expected member has answered at another address. */
-void visits_add_members(struct visits *visits, const struct holdfast_result *info);
+/* Visits the endpoints and the members' allowed addresses that have no visit yet, all at once.  A
+ * visit that finds no member is dropped if the expected member has answered at another address. */
+void visits_ask(struct visits *visits, const struct holdfast_result *info, bool only_endpoints);
 /* Visits one advertised address.  Returns NULL if `http_addr` is empty, or `visits` is full. */
 const struct visit *visits_add_address(struct visits *visits, const struct holdfast_result *info,
                                        const char *http_addr);
@@ -55,6 +57,8 @@ const struct visit *visits_find(const struct visits *visits, const struct holdfa
 bool visit_is_trusted(const struct visit *visit, const struct holdfast_result *info);
 /* Returns false if the node or the cluster has no timeline. */
 bool visit_has_other_timeline(const struct visit *visit, const struct holdfast_result *info);
+/* Returns true if the visit has waited in vain for a response. */
+bool visit_was_silent(const struct visit *visit);
 /* Returns the URL without its scheme. */
 const char *visit_address(const struct visit *visit);
 

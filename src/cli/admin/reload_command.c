@@ -84,14 +84,18 @@ static int skip(struct session *session, cJSON *nodes, struct visit *visit)
 }
 
 /* Adds the node's response to `nodes`, and returns the exit status. */
-static int reload(struct session *session, const struct holdfast_result *info,
-                  const struct visit *visit, bool is_json, cJSON *nodes)
+static int reload(struct session *session, const struct holdfast_result *info, struct visit *visit,
+                  bool is_json, cJSON *nodes)
 {
     const char *address = visit_address(visit);
     struct holdfast_call call = session->call;
     call.node = visit->url;
-    struct holdfast_result *result =
-        holdfast_request(session->db, "POST", "/admin/reload", holdfast_bytes(NULL, 0), &call);
+    struct holdfast_result *result = visit->status;
+    if (visit_was_silent(visit)) /* Do not wait for it a second time. */
+        visit->status = NULL;
+    else
+        result =
+            holdfast_request(session->db, "POST", "/admin/reload", holdfast_bytes(NULL, 0), &call);
     /* With --only-endpoints, a member may have no other address here than this one. */
     if (result->error == HOLDFAST_UNREACHABLE && !session->connect.only_endpoints &&
         !may_be_member(info, address)) {

@@ -18,7 +18,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* `status` waits at most this long for each node, so that a dead node delays the table only
+/* `status` waits at most this long for the nodes, so that a dead node delays the table only
  * briefly. */
 enum { NODE_TIMEOUT_MS = 1500 };
 

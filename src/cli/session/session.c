@@ -161,7 +161,5 @@ void client_visit_nodes(const struct session *session, const struct holdfast_res
                         struct visits *out)
 {
     visits_init(out, session->db, &session->call);
-    visits_add_endpoints(out);
-    if (!session->connect.only_endpoints)
-        visits_add_members(out, info);
+    visits_ask(out, info, session->connect.only_endpoints);
 }

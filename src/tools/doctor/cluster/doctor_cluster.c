@@ -354,11 +354,12 @@ static struct holdfast_result *query_members(struct holdfast *db, const char *no
     return result;
 }
 
-/* Visits the members in `info`, and adds the nodes of all visits from `first` on to *out. */
-static void add_nodes(struct visits *visits, size_t first, const struct holdfast_result *info,
+/* Visits the addresses that have no visit yet, and adds their nodes to *out. */
+static void add_nodes(struct visits *visits, const struct holdfast_result *info,
                       struct observed_cluster *out)
 {
-    visits_add_members(visits, info);
+    size_t first = visits->n;
+    visits_ask(visits, info, false);
     for (size_t i = first; i < visits->n; i++)
         add_node(&visits->at[i], info, out);
 }
@@ -382,24 +383,27 @@ static void choose_cluster(struct visits *visits, struct observed_cluster *out)
         struct holdfast_result *info = query_members(visits->db, node->url, other);
         if (doctor_is_better_cluster(other, out)) {
             *out = *other;
-            add_nodes(visits, visits->n, info, out);
+            add_nodes(visits, info, out);
         }
         holdfast_result_free(info);
     }
     free(other);
 }
 
-static void sample(struct holdfast *db, struct observed_cluster *out)
+/* Replaces `visits`, which are those of the previous sample. */
+static void sample(struct visits *visits, struct observed_cluster *out)
 {
-    struct visits visits;
+    struct holdfast *db = visits->db;
+    struct visits earlier = *visits;
     memset(out, 0, sizeof *out);
     struct holdfast_result *info = query_members(db, NULL, out);
-    visits_init(&visits, db, NULL);
-    visits_add_endpoints(&visits);
-    add_nodes(&visits, 0, info, out);
+    visits_init(visits, db, NULL);
+    visits->earlier = &earlier;
+    add_nodes(visits, info, out);
     holdfast_result_free(info);
-    choose_cluster(&visits, out);
-    visits_fini(&visits);
+    choose_cluster(visits, out);
+    visits->earlier = NULL;
+    visits_fini(&earlier);
     for (uint32_t i = 0; i < out->n_nodes && !out->from_leader; i++)
         if (strcmp(out->nodes[i].state, "leader") == 0 && doctor_in_cluster(out, &out->nodes[i]))
             holdfast_result_free(query_members(db, out->nodes[i].url, out));
@@ -531,13 +535,16 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
     if (opened != COMMAND_OK)
         return opened;
     struct observed_cluster *cluster = memory_new(sizeof *cluster);
-    sample(db, cluster);
+    struct visits visits;
+    visits_init(&visits, db, NULL);
+    sample(&visits, cluster);
     bool any = any_responds(cluster);
     struct doctor_sampling sampling = { .n_samples = 0 };
     while (any && doctor_needs_another_sample(cluster, &sampling)) {
         poll(NULL, 0, RESAMPLE_MS);
-        sample(db, cluster);
+        sample(&visits, cluster);
     }
+    visits_fini(&visits);
     if (any && any_behind(cluster))
         find_stuck(db, cluster);
     if (any)
