@@ -5,11 +5,9 @@
 #include <base/blob.h>
 #include <base/config/command_line.h>
 #include <base/config/settings.h>
-#include <base/encoding/json_tree.h>
 #include <base/error_text.h>
 #include <base/os/secret_file.h>
 
-#include <cjson/cJSON.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -239,19 +237,6 @@ bool connect_is_refusal(const struct holdfast_result *result)
 {
     return result->error == HOLDFAST_UNAUTHENTICATED || result->error == HOLDFAST_FORBIDDEN ||
            result->error == HOLDFAST_UNTRUSTED;
-}
-
-bool connect_is_turned_away(const struct holdfast_result *result)
-{
-    return result->code[0] != '\0';
-}
-
-enum stand_in_phase connect_phase(const struct holdfast_result *result)
-{
-    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
-    enum stand_in_phase phase = stand_in_phase_of(tree_text(tree_get(json, "error"), "phase"));
-    cJSON_Delete(json);
-    return phase;
 }
 
 static bool is_outage(enum holdfast_error error)

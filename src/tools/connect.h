@@ -8,7 +8,6 @@
 
 #include <base/config/flags.h>
 #include <holdfast/client.h>
-#include <server/stand_in.h>
 
 struct connect {
     const char *endpoints, *cacert, *cert, *key, *token_file;
@@ -57,11 +56,6 @@ bool connect_reread_token(const char *path, char *out, size_t size);
 
 /* Returns true if the call failed because of credentials, permissions or TLS. */
 bool connect_is_refusal(const struct holdfast_result *result);
-/* Returns true if Holdfast has answered with an error, whichever it is.  Such a node must not
- * be taken for one that is down.  For example, it may lack a new token, or be overloaded. */
-bool connect_is_turned_away(const struct holdfast_result *result);
-/* If the error comes from a process whose node does not run, returns that process's phase. */
-enum stand_in_phase connect_phase(const struct holdfast_result *result);
 
 /* What a long-running command remembers between its calls.  Start with zeros. */
 struct connect_retry {

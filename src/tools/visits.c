@@ -5,6 +5,7 @@
 #include <base/os/address.h>
 #include <base/os/clock.h>
 #include <base/os/thread.h>
+#include <tools/connect.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
@@ -96,9 +97,20 @@ void visits_fini(struct visits *visits)
         holdfast_result_free(visits->at[--visits->n].status);
 }
 
-bool visit_was_silent(const struct visit *visit)
+static enum visit_outcome classify(const struct visit *visit)
 {
-    return visit->status->http_status == 0 && visit->answered_ms >= visit->asked_ms + SILENCE_MS;
+    const struct holdfast_result *status = visit->status;
+    if (status->error == HOLDFAST_OK)
+        return VISIT_OK;
+    if (status->http_status == 0 && visit->answered_ms >= visit->asked_ms + SILENCE_MS)
+        return VISIT_SILENT;
+    if (status->code[0] == '\0')
+        return VISIT_UNREACHABLE;
+    if (visit->phase != PHASE_NONE)
+        return VISIT_STAND_IN;
+    if (connect_is_refusal(status))
+        return VISIT_DENIED;
+    return strcmp(status->code, "witness") == 0 ? VISIT_WITNESS : VISIT_REFUSING;
 }
 
 static void add(struct visits *visits, const char url[HOLDFAST_URL_MAX], bool is_endpoint)
@@ -110,7 +122,8 @@ static void add(struct visits *visits, const char url[HOLDFAST_URL_MAX], bool is
     memcpy(visit->url, url, sizeof visit->url);
     for (size_t i = 0; visits->earlier != NULL && i < visits->earlier->n; i++) {
         struct visit *before = &visits->earlier->at[i];
-        if (strcmp(before->url, url) == 0 && before->status != NULL && visit_was_silent(before)) {
+        if (strcmp(before->url, url) == 0 && before->status != NULL &&
+            before->outcome == VISIT_SILENT) {
             *visit = *before;
             before->status = NULL;
         }
@@ -132,6 +145,10 @@ static void *ask(void *arg)
     visit->asked_ms = clock_wall_ms();
     visit->status = holdfast_status(asker->visits->db, &call);
     visit->answered_ms = clock_wall_ms();
+    cJSON *json = cJSON_ParseWithLength(visit->status->json.data, visit->status->json.size);
+    visit->phase = stand_in_phase_of(tree_text(tree_get(json, "error"), "phase"));
+    cJSON_Delete(json);
+    visit->outcome = classify(visit);
     return NULL;
 }
 

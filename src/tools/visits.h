@@ -11,13 +11,27 @@
 #define TOOLS_VISITS_H
 
 #include <holdfast/client.h>
+#include <server/stand_in.h>
 
 #define VISIT_STRANGER "the node there is no member of this cluster"
+
+enum visit_outcome {
+    VISIT_OK,
+    VISIT_UNREACHABLE, /* No answer from Holdfast, for example because nothing listens there. */
+    VISIT_SILENT,      /* Likewise, but only after a long wait. */
+    /* In the remaining cases, Holdfast has answered with an error, so its process is not down. */
+    VISIT_STAND_IN, /* Its node does not run. */
+    VISIT_DENIED,   /* It calls the credential invalid, so it may belong to another cluster. */
+    VISIT_WITNESS,  /* It is a witness, which cannot check the credential. */
+    VISIT_REFUSING, /* It cannot serve now, for example because it is overloaded. */
+};
 
 struct visit {
     char url[HOLDFAST_URL_MAX];
     bool is_endpoint;
     struct holdfast_result *status;
+    enum visit_outcome outcome;
+    enum stand_in_phase phase;      /* PHASE_NONE, except after VISIT_STAND_IN. */
     uint64_t asked_ms, answered_ms; /* By our wall clock. */
 };
 
@@ -57,8 +71,6 @@ const struct visit *visits_find(const struct visits *visits, const struct holdfa
 bool visit_is_trusted(const struct visit *visit, const struct holdfast_result *info);
 /* Returns false if the node or the cluster has no timeline. */
 bool visit_has_other_timeline(const struct visit *visit, const struct holdfast_result *info);
-/* Returns true if the visit has waited in vain for a response. */
-bool visit_was_silent(const struct visit *visit);
 /* Returns the URL without its scheme. */
 const char *visit_address(const struct visit *visit);
 

@@ -91,7 +91,7 @@ static int reload(struct session *session, const struct holdfast_result *info, s
     struct holdfast_call call = session->call;
     call.node = visit->url;
     struct holdfast_result *result = visit->status;
-    if (visit_was_silent(visit)) /* Do not wait for it a second time. */
+    if (visit->outcome == VISIT_SILENT) /* Do not wait for it a second time. */
         visit->status = NULL;
     else
         result =

@@ -130,11 +130,11 @@ static void add_unreachable(struct status_table *status_table, const struct hold
     cJSON_AddStringToObject(row, status_table->json ? "http_addr" : "endpoint", address);
     bool is_witness = member != NULL
                           ? status_table->witness_refused && strcmp(member->role, "witness") == 0
-                          : strcmp(visit->status->code, "witness") == 0;
+                          : visit->outcome == VISIT_WITNESS;
     const char *state = "unreachable";
     if (is_witness)
         state = "witness";
-    else if (visit != NULL && connect_is_turned_away(visit->status))
+    else if (visit != NULL && visit->outcome >= VISIT_STAND_IN)
         state = "refusing";
     else if (is_waiting(status_table, member))
         state = "waiting";
@@ -155,10 +155,10 @@ static void add_visit(struct session *session, const struct visit *visit,
     const char *address = visit_address(visit);
     const struct holdfast_result *result = visit->status;
     if (result->error != HOLDFAST_OK) {
-        if (connect_is_turned_away(result))
+        if (visit->outcome >= VISIT_STAND_IN)
             snprintf(status_table->refusal, sizeof status_table->refusal, "%s: %s; %s", address,
                      result->message, result->hint);
-        status_table->witness_refused |= strcmp(result->code, "witness") == 0;
+        status_table->witness_refused |= visit->outcome == VISIT_WITNESS;
         /* If the member list is known, do nothing here: client_status later adds a row for each
          * unreachable member, and an endpoint that is not a member needs no row.  Without the list,
          * add a row for this unreachable endpoint now. */

@@ -68,12 +68,12 @@ enum old_cluster old_members_judge(const struct observed_cluster *cluster, unsig
 
 /* ---- asking the members */
 
-/* Returns true if the failed `status` shows a process that may have its data, and so may vote. */
-static bool may_vote(const struct holdfast_result *status)
+/* Returns true if the failed visit shows a process that may have its data, and so may vote. */
+static bool may_vote(const struct visit *visit)
 {
-    enum stand_in_phase phase = connect_phase(status);
-    return connect_is_refusal(status) ||
-           (connect_is_turned_away(status) && phase != PHASE_JOINING && phase != PHASE_REMOVED);
+    return connect_is_refusal(visit->status) ||
+           (visit->outcome >= VISIT_STAND_IN && visit->phase != PHASE_JOINING &&
+            visit->phase != PHASE_REMOVED);
 }
 
 static void ask_status(struct old_members *members, const struct observed_member *member)
@@ -92,10 +92,10 @@ static void ask_status(struct old_members *members, const struct observed_member
     else
         printf("%s gives no status at %s: %s%s%s\n", member->name, node->url,
                result->error == HOLDFAST_OK ? VISIT_STRANGER : result->message,
-               may_vote(result) ? "; " : "", may_vote(result) ? result->hint : "");
+               may_vote(visit) ? "; " : "", may_vote(visit) ? result->hint : "");
     /* Our own node runs, even if it does not answer at the address that it advertises. */
     bool is_own_silent = strcmp(member->id, members->own_id) == 0 && cluster->n_nodes == 0;
-    if ((may_vote(result) || is_own_silent) && doctor_is_voter(member))
+    if ((may_vote(visit) || is_own_silent) && doctor_is_voter(member))
         members->n_refusing++;
 }
 

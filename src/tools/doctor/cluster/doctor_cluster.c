@@ -284,15 +284,6 @@ static bool seen_already(const struct observed_cluster *cluster, const char *id)
     return false;
 }
 
-static void read_failure(const struct holdfast_result *result, struct observed_node *out)
-{
-    snprintf(out->why, sizeof out->why, "%s", result->message);
-    out->phase = connect_phase(result);
-    /* A node that calls the token invalid may belong to another cluster. */
-    out->is_refusing =
-        connect_is_turned_away(result) && !connect_is_refusal(result) && out->phase == PHASE_NONE;
-}
-
 /* Returns true if the leader hears from the member that advertises `address`. */
 static bool is_member_alive(const struct observed_cluster *cluster, const char *address)
 {
@@ -306,9 +297,10 @@ static void add_node(const struct visit *visit, const struct holdfast_result *in
                      struct observed_cluster *out)
 {
     const struct holdfast_result *result = visit->status;
-    struct observed_node node = { .responds = false };
-    if (result->error != HOLDFAST_OK)
-        read_failure(result, &node);
+    struct observed_node node = { .phase = visit->phase };
+    node.is_refusing = visit->outcome == VISIT_WITNESS || visit->outcome == VISIT_REFUSING;
+    if (visit->outcome != VISIT_OK)
+        snprintf(node.why, sizeof node.why, "%s", result->message);
     else if (!doctor_read_status(result->json, visit->asked_ms, visit->answered_ms, &node))
         snprintf(node.why, sizeof node.why, "the response is not from Holdfast");
     if (node.is_refusing && out->refused[0] == '\0') {
