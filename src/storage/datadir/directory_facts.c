@@ -73,6 +73,8 @@ static bool on_log_row(void *arg, struct slice key, struct slice text)
         text_copy(cause, sizeof cause, text);
         facts->was_removed = true;
         facts->removal = removal_parse(cause);
+    } else if (is(key, SUPERSEDED_ROW)) {
+        text_copy(facts->fenced_by, sizeof facts->fenced_by, text);
     } else if (is(key, "cluster")) {
         text_copy(rows->cluster, sizeof rows->cluster, text);
     } else if (is(key, BACKUP_END_ROW)) {

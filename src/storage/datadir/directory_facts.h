@@ -19,6 +19,8 @@ struct stored_log {
     raft_term term;
     bool was_removed;
     enum removal removal;
+    /* Where the node has met a newer copy of its cluster, or "" if it is not fenced. */
+    char fenced_by[ADDRESS_MAX + 1];
     /* BACKUP_END_ROW, unless it dates from before a recovery. */
     struct raft_position backup_end;
     struct address_list peers; /* The other members, as node/health/repair.c has saved them. */

@@ -187,6 +187,26 @@ static int fail(enum err err, const char *path, const char *name, const char *me
     return EXIT_STATUS_CORRUPT;
 }
 
+/* Prints an error and returns false if the node is fenced. */
+static bool check_fence(const char *path)
+{
+    struct stored_log log;
+    directory_log_facts(path, &log);
+    if (log.fenced_by[0] == '\0')
+        return true;
+    char *aside = server_aside_command(path);
+    char *resume = server_tool_command("resume", path);
+    print_failure("this node is fenced: it has met a cluster that was recovered or restored from "
+                  "its own, and a recovery would make a second one; nothing was changed\n"
+                  "To join that cluster, stop this node, run `%s`, and start it with --join=%s.\n"
+                  "Only if that cluster is gone for good, stop this node, run `%s`, and recover "
+                  "the stopped node.",
+                  aside, log.fenced_by, resume);
+    free(aside);
+    free(resume);
+    return false;
+}
+
 /* Asks the node in the data directory `path` to close its files, and waits until it has.  The
  * request stays in force as long as `holdfast recover` runs.  Prints an error and returns false if
  * the node keeps its files open. */
@@ -240,7 +260,11 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
         return usage_error("--from-cluster must be 16 hexadecimal digits");
     server_data_path(options, path, sizeof path);
     struct dialogue dialogue = { .path = path, .flags = flags };
-    if (flags->running && !take_from_lost_cluster(path, options, &dialogue.backup_end))
+    if (flags->running &&
+        !(check_fence(path) && take_from_lost_cluster(path, options, &dialogue.backup_end)))
+        return EXIT_STATUS_USAGE;
+    /* A running node may have been fenced while it was asked. */
+    if (!check_fence(path))
         return EXIT_STATUS_USAGE;
     read_backup_end(path, &dialogue.backup_end);
     struct stored_state state;

@@ -111,6 +111,23 @@ class Split(unittest.TestCase):
             self.assertEqual(len({node.status()["lineage"] for node in cluster.nodes}), 1)
             wait_for("the alarm ends", lambda: "split" not in alarms(survivor))
 
+    def test_a_fenced_node_is_recovered_only_after_resume(self):
+        with Cluster(2, environment=STABLE_LEADER) as cluster:
+            first, second = settle(cluster)
+            for node in cluster.nodes:
+                node.kill()
+            recover(first)
+            wait_fenced(second.start())
+            self.assertIn("this node is fenced", run("recover", "--yes", "--running", *alone(second)).stderr)
+            second.stop()
+            refused = run("recover", "--yes", *alone(second))
+            self.assertEqual(refused.returncode, 2)
+            self.assertRegex(refused.stderr, f"(?s)this node is fenced.*--join={first.raft_addr}")
+
+            first.kill()
+            self.assertRegex(advice.paste(advice.quoted(refused.stderr)[-1]).stdout, "^resumed")
+            recover(second)
+
     def test_the_latest_of_several_recoveries_and_restores_wins(self):
         """The old member meets a node that has only joined, in a cluster that does not descend from its own."""
         with Cluster(1, environment=STABLE_LEADER) as cluster:
