@@ -317,9 +317,6 @@ struct node_status {
      *   - This node's log is behind the mark.
      *   - Another voter, which may have the missing entry, is unavailable. */
     raft_index refused_by_mark;
-    /* True if the node would take part in an election, provided that it is a voter and that the
-     * others reach it. */
-    bool can_vote;
     /* A comma-separated list of the names of unavailable voters.  They may have log entries without
      * which this node cannot be elected.  Empty if `refused_by_mark` is 0. */
     char waits_for[128];

@@ -156,7 +156,6 @@ void node_status(const struct node *node, struct node_status *out)
     out->bootstrapping = configs_bootstrapping(node);
     out->voter = configs_is_voter(node, out->id);
     out->learner = !out->voter && configuration_slot(configs_current(node), out->id) >= 0;
-    out->can_vote = modes_can_vote(node) && (node_is_witness(node) || out->last != 0);
     serving_obstacles(node, &out->obstacles);
     leader_http(node, out->leader_http);
     witness_status(node, out);

@@ -42,6 +42,7 @@
 #include <server/discovery/discover.h>
 #include <server/discovery/locate_members.h>
 #include <server/discovery/survivor_notice.h>
+#include <server/discovery/whois_round.h>
 #include <server/listen_check.h>
 #include <server/loop.h>
 #include <server/options/etcd_settings.h>
@@ -780,6 +781,7 @@ static void run(struct process *process)
 static void close_all(struct process *process)
 {
     server_locator_free(process->locator);
+    whois_round_free(process->recovery_round);
     loop_stop(&process->loop);
     /* Detach the API first, because its pending requests use the node and the stores. */
     if (process->api != NULL)

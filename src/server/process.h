@@ -107,9 +107,8 @@ struct process {
 
     /* This timer runs the checks of on_upkeep_timer once a second. */
     struct event *upkeep_timer;
-    /* The time since which the node has had no leader.  `upkeep_timer` sets this field to the
-     * current time on its first run, and on every run at which there is a leader. */
-    uint64_t leaderless_since_ms;
+    /* The questions to the other nodes while `holdfast recover --running` waits, or NULL. */
+    struct whois_round *recovery_round;
     /* True if the node was removed after it had joined, or caught up, in this process. */
     bool was_removed_in_this_run;
     /* True once the node has looked for directories that --rejoin has moved aside. */

@@ -182,18 +182,6 @@ void visit_url(const char *source_url, const char *http_addr, char url[HOLDFAST_
     snprintf(url, HOLDFAST_URL_MAX, "%.*s%s", scheme_size, source_url, http_addr);
 }
 
-const struct visit *visits_add_address(struct visits *visits, const struct holdfast_result *info,
-                                       const char *http_addr)
-{
-    char url[HOLDFAST_URL_MAX];
-    visit_url(info->node, http_addr, url);
-    if (http_addr[0] == '\0')
-        return NULL;
-    add(visits, url, false);
-    ask_all(visits);
-    return visits_at(visits, http_addr);
-}
-
 static bool is_needed(const struct visits *visits, const struct holdfast_result *info,
                       const struct visit *visit)
 {

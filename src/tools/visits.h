@@ -51,9 +51,6 @@ void visits_fini(struct visits *visits);
 /* Visits the endpoints and the members' allowed addresses that have no visit yet, all at once.  A
  * visit that finds no member is dropped if the expected member has answered at another address. */
 void visits_ask(struct visits *visits, const struct holdfast_result *info, bool only_endpoints);
-/* Visits one advertised address.  Returns NULL if `http_addr` is empty, or `visits` is full. */
-const struct visit *visits_add_address(struct visits *visits, const struct holdfast_result *info,
-                                       const char *http_addr);
 
 /* Returns false if an address that the node at `source_url` has listed is empty, or is a loopback
  * address of another machine.  The token must not go to whatever has that port here. */

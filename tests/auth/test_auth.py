@@ -358,44 +358,6 @@ class NewToken(unittest.TestCase):
         ran = run("status", f"--endpoints={self.leader.url}", env=environment)
         self.assertRegex(ran.stdout, rf"(?m)^{self.node.name} +{self.node.http_addr} +refusing")
 
-    def expect_recover_to_refuse(self, token):
-        def recover():
-            environment = {**os.environ, "HOLDFAST_TOKEN": token}
-            ran = run("recover", "--running", "--yes", *self.leader.flags(), env=environment)
-            return "only just lost it" not in ran.stderr and ran
-
-        ran = wait_for("the former leader pauses", recover)
-        self.assertIn("a majority of the voters may still be running", ran.stderr, ran.stdout)
-        # The node stays paused for a moment after the refusal, and its directory is unlocked.
-        for _ in range(3):
-            ran = wait_for("the former leader pauses", recover)
-            self.assertEqual(ran.returncode, 2, ran)
-        self.leader.kill()
-        self.assertIn("omit --running", recover().stderr)
-
-    def test_recover_does_not_give_up_a_running_voter_that_lacks_the_token(self):
-        self.node.kill()
-        token = make_token(self.leader, "new", "root")["Authorization"].removeprefix("Bearer ")
-        self.other.kill()
-        # With a cluster key of its own, the node is cut off from the leader's raft port.
-        key = os.path.join(self.cluster.directory, "other.key")
-        run("keygen", key).check_returncode()
-        wait_for("the node answers", self.node.start(f"--cluster-key-file={key}").status)
-        wait_for("the leader has stepped down", lambda: self.leader.status()["leader"] is None)
-        self.expect_recover_to_refuse(token)
-
-    def test_recover_does_not_give_up_a_running_voter_that_is_overloaded(self):
-        self.node.kill()
-        self.other.kill()
-        key = os.path.join(self.cluster.directory, "other.key")
-        run("keygen", key).check_returncode()
-        self.node.start(f"--cluster-key-file={key}", "--request-bytes=1KiB")
-        wait_for("the node answers", self.node.status)
-        wait_for("the leader has stepped down", lambda: self.leader.status()["leader"] is None)
-        self.node.request("PUT", "/kv/large?raw&timeout=100ms", b"x" * 500_000)
-        self.assertEqual(self.node.request("GET", "/status").status, 429)
-        self.expect_recover_to_refuse(ROOT)
-
 
 class RootTokenRotation(unittest.TestCase):
     def test_a_watch_ends_with_its_root_token(self):

@@ -170,8 +170,8 @@ def wait_until_waiting(names):
 
 
 def is_too_early(output):
-    """Whether a restore was refused because DNS does not have the new pods yet.  The guide says to run it again."""
-    return re.search("refuses the restore: .*(does not answer|found only)", output)
+    """Whether the node has refused because DNS does not have the new pods yet.  The guide says to run it again."""
+    return re.search("the node refuses: .*(does not answer|is joining|found only)", output)
 
 
 def restore(script, names):

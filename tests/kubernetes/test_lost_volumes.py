@@ -22,6 +22,7 @@ from chart import (
     restore,
     secrets,
     signal_processes,
+    upgrade,
     volume_of,
     wait_healthy,
     wait_until_waiting,
@@ -66,7 +67,13 @@ class LostVolumes(ChartTest):
             paste(check)
 
     def lose_some_volumes(self):
-        recover, old_pod = blocks(RESTORE, "Most volumes are lost")[0], pod_ids()["holdfast-2"]
+        ask_doctor, recover = blocks(RESTORE, "Most volumes are lost")[:2]
+        old_pod = pod_ids()["holdfast-2"]
+
+        def recover_when_the_pods_wait():
+            wait_for("the recovery is accepted", lambda: attempt(recover)[0] == 0, seconds=240, every=2)
+            wait_healthy(nodes(3))
+
         with self.step("lose one volume", is_graceful=True):
             paste(blocks(RESTORE, "One volume is lost")[0])
             wait_for("the pod is replaced", lambda: pod_ids().get("holdfast-2", old_pod) != old_pod, every=1)
@@ -76,8 +83,16 @@ class LostVolumes(ChartTest):
         with self.step("lose two volumes, and recover", may_lose=True):
             destroy(nodes(3)[1:])
             wait_for("no pod is ready", lambda: not ready_pods(), every=1)
-            paste(recover)
-            wait_healthy(nodes(3))
+            self.assertIn("none has more data than holdfast-0", attempt(ask_doctor)[1])
+            recover_when_the_pods_wait()
+        self.assert_lost_at_most_a_second()
+        with self.step("recover with too few machines", may_lose=True):
+            self.assertEqual(upgrade("--set antiAffinity=required")[0], 0)
+            wait_for("a pod has no machine", lambda: ready_pods() == nodes(2), every=1)
+            paste("kubectl delete pvc/data-holdfast-1 pod/holdfast-1 pvc/data-holdfast-2 pod/holdfast-2")
+            wait_for("silence refuses", lambda: is_too_early(attempt(recover)[1]), every=1)
+            paste(blocks(RESTORE, "If too few machines are left")[0])
+            recover_when_the_pods_wait()
         self.assert_lost_at_most_a_second()
 
     def rotate_the_token(self):

@@ -205,8 +205,9 @@ class OneWay(unittest.TestCase):
             return None
 
         with cluster:
-            self.assertEqual(wait_for("it listens", lambda: send("GET", "/raft/whois")).status, 503)
-            self.assertEqual(send("GET", "/raft/whois", Raft_Addr="127.0.0.1:1").status, 503)
+            wait_for("it has failed to connect", lambda: "waiting to join" in joiner.log())
+            for headers in {}, {"Raft_Addr": "127.0.0.1:1"}:
+                self.assertEqual(set(send("GET", "/raft/whois", **headers).json()), {"joining", "raft_addr"})
             nonce = send("GET", "/raft/whois", Raft_Addr=member.raft_addr).json()["nonce"]
             for headers in (
                 {},

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """The example for Kubernetes: its own arguments start a cluster that grows and heals.
 
-tests/kubernetes tests the chart on real pods.  This file and test_restore_running.py test the mechanisms that the chart
-relies on."""
+tests/kubernetes tests the chart on real pods.  This file, test_restore_running.py and test_recover_running.py test the
+mechanisms that the chart relies on."""
 
 import http.client
 import os
@@ -10,7 +10,7 @@ import re
 import shutil
 import subprocess
 
-from pods import DOMAIN, Pod, PodTest, command, manifest, voters, wait_for_voters
+from pods import DOMAIN, Pod, PodTest, command, manifest, wait_for_voters
 
 from support import ram_disk
 from support.cluster import TOP, ask, main, wait_for
@@ -80,48 +80,6 @@ class Kubernetes(PodTest):
         for pod in pods:
             pod.kill()
         self.assertNotEqual(command(*shrink, "--timeout=300ms").returncode, 0)
-
-    def test_recover_pauses_a_running_node_only_if_it_has_no_leader(self):
-        pods = self.start_pods()
-        recover = ["recover", "--running", f"--data-dir={self.cluster.directory}/data", "--id=holdfast-0"]
-        self.assertIn("set HOLDFAST_ENDPOINTS", command(*recover, "--yes", "--http-addr=127.0.9.8:1").stderr)
-        recover.append(f"--http-addr={pods[0].http_addr}")
-        ask(pods[0], "PUT", "/kv/a", {"value": "1"})
-        refused = command(*recover, "--yes")
-        self.assertIn("it has a leader", refused.stderr)
-        self.assertNotIn("pausing", pods[0].log())
-        # With another cluster key, the pod is cut off from the raft ports of the others.
-        other_key = self.cluster.directory + "/other.key"
-        command("keygen", other_key)
-        pods[0].kill()
-        pauses_sooner = "--election-timeout=600-1200ms"
-        pods[0].start(f"--cluster-key-file={other_key}", pauses_sooner)
-        wait_for("the pod runs", pods[0].status)
-        wait_for("the others have a leader", lambda: voters(pods[1]))
-        answers = (command(*recover, "--yes").stderr for _ in range(10))
-        self.assertIn(
-            "only cut off", next((answer for answer in answers if "only just lost it" not in answer), "it never pauses")
-        )
-        # Now no two pods reach each other.  A voter still counts while its certificate is about to expire.
-        top = self.cluster.directory
-        command("cert", "init", top).check_returncode()
-        command("cert", "issue", "pod", pods[1].host, "--ttl=5d", f"--dir={top}").check_returncode()
-        for pod in pods[1:]:
-            pod.kill()
-        pods[1].start(f"--tls-cert={top}/pod.crt", f"--tls-key={top}/pod.key", "--optional=client-tls")
-        self.assertIn("certificate_expires", wait_for("the pod runs", pods[1].status)["alarms"])
-        wait_for("the node runs again", pods[0].status)
-        answers = (command(*recover, "--yes") for _ in range(10))
-        refused = next(answer for answer in answers if "only just lost it" not in answer.stderr)
-        self.assertIn("a majority of the voters is still running", refused.stderr, refused.stdout)
-        pods[0].kill()
-        wait_for("the pod runs", pods[0].start(pauses_sooner).status)
-        self.lose_volumes(pods[1:])
-        wait_for("an unconfirmed recovery changes nothing", lambda: "again with --yes" in command(*recover).stderr)
-        wait_for("the node runs again", pods[0].status)
-        wait_for("the node is recovered", lambda: command(*recover, "--yes").returncode == 0)
-        wait_for_voters(pods)
-        self.assertEqual(ask(pods[2], "GET", "/kv/a?raw").body, b"1")
 
     @staticmethod
     def remove(other, pod):

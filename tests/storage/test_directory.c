@@ -502,7 +502,8 @@ TEST(only_a_write_lock_requests_the_release_of_a_directory)
     char full[256];
     ck_assert_int_eq(data_directory_open(path, &identity, CHECK_NONE, &dir, &message), OK);
     path_in_directory(full, "LOCK");
-    int reader = open(full, O_RDONLY);
+    int tool = open(full, O_RDWR), reader = open(full, O_RDONLY);
+    ck_assert_int_eq(write(tool, "?", 1), 1);
     /* The node locks bytes 0 and 1.  This lock covers all later bytes. */
     struct flock lock = { .l_type = F_RDLCK, .l_whence = SEEK_SET, .l_start = 2 };
     ck_assert_int_eq(fcntl(reader, F_OFD_SETLK, &lock), 0);
@@ -510,10 +511,12 @@ TEST(only_a_write_lock_requests_the_release_of_a_directory)
     ck_assert(!handover_is_pending(path));
     close(reader);
 
-    ck_assert_int_eq(handover_request(path, 0, &message), ERR_TIMEOUT);
+    lock.l_type = F_WRLCK;
+    ck_assert_int_eq(fcntl(tool, F_OFD_SETLK, &lock), 0);
     ck_assert(handover_is_requested(dir));
     data_directory_close(dir);
     ck_assert(handover_is_pending(path));
+    close(tool);
 }
 
 /* ---- how it is opened */

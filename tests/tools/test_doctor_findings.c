@@ -7,7 +7,6 @@
 #include <tools/doctor/cluster/doctor_diagnose.h>
 #include <tools/doctor/cluster/observed_cluster.h>
 #include <tools/doctor/doctor_report.h>
-#include <tools/recovery/old_members.h>
 
 #include <stdlib.h>
 
@@ -791,43 +790,4 @@ LOOP_TEST(a_continuous_backup_may_lag_by_a_minute, 0, 2)
     expect(0, (unsigned)_i,
            _i == 0 ? "ok       backup: the continuous backup lags by"
                    : "warning  backup: the continuous backup lags by");
-}
-
-static enum old_cluster judge_recovery(void)
-{
-    char names[100];
-    return old_members_judge(&cluster, 0, names, sizeof names);
-}
-
-TEST(a_recovery_is_needed_only_without_a_leader_and_without_a_majority_that_can_vote)
-{
-    take_down(2);
-    cluster.nodes[0].can_vote = cluster.nodes[1].can_vote = true;
-    raise_alarm(1, "certificate_expires");
-    cluster.nodes[0].leader[0] = '\0';
-    ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_HAS_LEADER);
-    cluster.nodes[1].leader[0] = '\0';
-    ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_HAS_MAJORITY);
-    strcpy(cluster.nodes[0].waits_for, "n2");
-    ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_HAS_MAJORITY);
-    cluster.nodes[1].witness = true;
-    ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_LOST);
-    cluster.nodes[0].waits_for[0] = '\0';
-    cluster.nodes[1].can_vote = false;
-    ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_LOST);
-    cluster.nodes[1].can_vote = true;
-    ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_HAS_MAJORITY);
-    take_down(1);
-    ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_LOST);
-}
-
-TEST(a_voter_that_refuses_the_credentials_of_recover_does_not_count_as_lost)
-{
-    char names[100];
-    take_down(1);
-    take_down(2);
-    cluster.nodes[0].leader[0] = '\0';
-    cluster.nodes[0].can_vote = true;
-    ck_assert_int_eq(old_members_judge(&cluster, 0, names, sizeof names), OLD_CLUSTER_LOST);
-    ck_assert_int_eq(old_members_judge(&cluster, 1, names, sizeof names), OLD_CLUSTER_UNKNOWN);
 }

@@ -374,7 +374,6 @@ static void write_redundancy(struct json *out, const struct node_status *status,
     json_bool(out, "bypassed", status->bypassed);
     json_u64_or_null(out, "refused_by_mark", status->refused_by_mark != 0, status->refused_by_mark);
     info_write_text_or_null(out, "waits_for", status->waits_for);
-    json_bool(out, "can_vote", status->can_vote);
     json_open(out, "can_lead", '[');
     for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++)
         if (at->can_lead && (at->id != status->id || status->refused_by_mark == 0))

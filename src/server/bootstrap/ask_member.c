@@ -113,12 +113,16 @@ static bool is_from_member(const struct question *question, struct http_request 
     return false;
 }
 
-static void hand_out(const struct question *question, struct http_request *request)
+static void answer_whois(const struct question *question, struct http_request *request)
 {
     struct json json;
     json_init_object(&json);
-    json_id(&json, "nonce", question->nonce);
-    json_string(&json, "join", question->join);
+    json_bool(&json, "joining", true);
+    json_text(&json, "raft_addr", question->process->options.raft_addr);
+    if (question->has_failed && is_from_member(question, request)) {
+        json_id(&json, "nonce", question->nonce);
+        json_string(&json, "join", question->join);
+    }
     ask_member_reply(request, &json);
 }
 
@@ -143,8 +147,8 @@ static void on_request(void *arg, struct http_request *request)
 {
     struct question *question = arg;
     struct slice path = http_request_path(request);
-    if (slice_equal(path, slice_text("/raft/whois")) && is_from_member(question, request))
-        hand_out(question, request);
+    if (slice_equal(path, slice_text("/raft/whois")))
+        answer_whois(question, request);
     else if (slice_equal(path, slice_text("/raft/answer")) && take_answer(question, request))
         http_reply(request, 200, "application/json", NULL, 0, slice_text("{}"));
     else
@@ -188,6 +192,10 @@ void ask_member_send(struct question *question, unsigned key, const char *addres
     struct http_client_request request =
         ask_member_request(process->peer_tls, key, address, question->join);
     struct error_text why;
+    if (question->server == NULL &&
+        ask_member_listen(question->base, &process->options, process->peer_tls, on_request,
+                          question, &question->server, &why) != OK)
+        log_debug("members cannot dial this node yet", "why=\"%s\"", why.text);
     if (question->response.body == NULL) {
         question->client = http_client_start(question->base, &request, on_response, question);
         event_base_dispatch(question->base);
@@ -196,10 +204,7 @@ void ask_member_send(struct question *question, unsigned key, const char *addres
     }
     *out = question->response;
     question->response.body = NULL;
-    if (out->failure != HTTP_CLIENT_OK && question->server == NULL &&
-        ask_member_listen(question->base, &process->options, process->peer_tls, on_request,
-                          question, &question->server, &why) != OK)
-        log_debug("members cannot dial this node yet", "why=\"%s\"", why.text);
+    question->has_failed |= out->failure != HTTP_CLIENT_OK;
 }
 
 static void on_paused(evutil_socket_t fd, short what, void *base)

@@ -2,10 +2,11 @@
  * to a member of a cluster.  The question is either a request to join, or a request for the
  * cluster's id.
  *
+ * Meanwhile the node listens on its own raft port, and answers that it has no data.
+ *
  * Normally the node simply connects to the member.  But a firewall may allow connections only in
- * the other direction.  So if connecting fails, the node listens on its own raft port.  A member
- * that is missing a peer polls all addresses that it knows (locate_members.c), and may reach the
- * node:
+ * the other direction.  A member that is missing a peer polls all addresses that it knows
+ * (locate_members.c), and so may reach a node that has failed to connect:
  *
  *   1. The member sends GET /raft/whois.  The node replies with its question and a random nonce.
  *   2. The member gets the answer by sending the question to the member's own raft port.
@@ -37,9 +38,8 @@ struct question {
      * /raft/whois instead, to learn the cluster's id. */
     struct slice join;
     struct event_base *base;
-    /* A listener on this node's raft port, from which a member can fetch our question.  NULL until
-     * a connection to a member has failed. */
-    struct http_server *server;
+    struct http_server *server; /* The listener on this node's raft port, or NULL. */
+    bool has_failed;            /* True once a request has got no response. */
     struct http_client *client; /* The outgoing request in progress, or NULL. */
     /* A random number that guards against forged answers on `server`.  A member that connects to
      * `server` gets the number along with this node's request, and must send it back with the
@@ -61,9 +61,8 @@ void ask_member_fini(struct question *question);
  * out->failure shows whether it failed.  The caller releases out->body, which is never NULL.  `key`
  * selects one of the TLS secrets in --cluster-key-file, by an index that wraps around.
  *
- * After a failure, this node listens on its raft port until ask_member_fini, so that a member can
- * connect and fetch the request instead (locate_members.c).  If a member has delivered an answer
- * that way, the next call returns that answer, and ignores `address`. */
+ * After a failure, a member can connect and fetch the request instead.  If a member has delivered
+ * an answer that way, the next call returns that answer, and ignores `address`. */
 void ask_member_send(struct question *question, unsigned key, const char *address,
                      struct http_client_response *out);
 /* Waits `ms` milliseconds before a retry of ask_member_send.  Use this function instead of

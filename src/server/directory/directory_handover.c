@@ -1,13 +1,17 @@
 /* directory_handover.c - pauses a running node while a tool works on its data directory. */
 #include <server/directory/directory_handover.h>
 
+#include <base/blob.h>
 #include <base/error_text.h>
+#include <base/limits.h>
 #include <base/log.h>
-#include <base/os/clock.h>
 #include <base/panic.h>
 #include <node/node.h>
 #include <server/directory/damage.h>
 #include <server/directory/protections.h>
+#include <server/discovery/discover_dns.h>
+#include <server/discovery/discover_rules.h>
+#include <server/discovery/whois_round.h>
 #include <server/options/options.h>
 #include <server/process.h>
 #include <server/stand_in.h>
@@ -16,42 +20,66 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <sys/param.h>
 
-enum {
-    /* A node counts as leaderless after this many election timeouts without a leader, but not
-     * before LEADERLESS_MIN_MS.  The minimum gives a node that has just started time to connect. */
-    LEADERLESS_ELECTIONS = 3,
-    LEADERLESS_MIN_MS = 3000,
-};
-
-bool directory_handover_is_due(struct process *process, const struct node_status *status)
-{
-    uint64_t now_ms = clock_monotonic_ms();
-    uint64_t needed_ms =
-        MAX(LEADERLESS_MIN_MS, LEADERLESS_ELECTIONS * process->options.election.max_ms);
-    if (status->leader != 0 || process->leaderless_since_ms == 0)
-        process->leaderless_since_ms = now_ms;
-    return now_ms - process->leaderless_since_ms >= needed_ms && process->directory != NULL &&
-           handover_is_requested(process->directory);
-}
-
-bool directory_handover_answer_restore(const struct process *process, const char *refusal)
+bool directory_handover_answer(const struct process *process, const char *refusal)
 {
     const struct options *options = &process->options;
-    struct restore_answer answer;
+    struct handover_answer answer;
     memset(&answer, 0, sizeof answer); /* The padding is written to the file too. */
     snprintf(answer.raft_addr, sizeof answer.raft_addr, "%s", options->raft_addr);
     answer.state_map_bytes = options->state_map_bytes;
     answer.protections = options->insecure ? UINT64_MAX : server_protections(options);
     if (refusal != NULL) {
         error_text_set(&answer.refusal, "%s", refusal);
-        log_info("refused a restore", "why=\"%s\"", refusal);
+        log_info("refused to release the data directory", "why=\"%s\"", refusal);
     }
-    if (directory_answer_restore(process->directory, &answer))
+    if (handover_reply(process->directory, &answer))
         return refusal == NULL;
-    log_error("cannot write the answer to holdfast restore", "path=%s/LOCK", process->path);
+    log_error("cannot write the answer to holdfast recover or restore", "path=%s/LOCK",
+              process->path);
     return false;
+}
+
+static void ask_members(struct process *process)
+{
+    struct node_member members[MEMBERS_MAX];
+    struct contacts others = { .n = 0 };
+    uint32_t n = node_members(process->node, members);
+    for (uint32_t i = 0; i < n; i++)
+        if (members[i].id != node_identity(process->node)->id)
+            memcpy(others.at[others.n++], members[i].raft_addr, sizeof others.at[0]);
+    process->recovery_round = memory_new(sizeof *process->recovery_round);
+    whois_round_start(process->recovery_round, process->loop.base, process, &others);
+}
+
+static bool allows_recovery(const struct process *process, const struct node_status *status,
+                            struct error_text *why)
+{
+    struct node_member members[MEMBERS_MAX];
+    uint32_t n = node_members(process->node, members);
+    if (process->options.witness)
+        return reject(why, "a witness stores no data; recover another member");
+    if (status->leader != 0)
+        return reject(why, "it has a leader");
+    const struct round *round = whois_round_result(process->recovery_round, why);
+    return round != NULL &&
+           discovery_allows_recovery(node_identity(process->node), members, n, round, why);
+}
+
+bool directory_handover_is_due(struct process *process, const struct node_status *status)
+{
+    struct error_text why;
+    bool is_requested = process->directory != NULL && handover_is_requested(process->directory);
+    if (is_requested && process->recovery_round == NULL)
+        ask_members(process);
+    if (is_requested && !whois_round_is_done(process->recovery_round))
+        return false;
+    bool agrees =
+        is_requested && directory_handover_answer(
+                            process, allows_recovery(process, status, &why) ? NULL : why.text);
+    whois_round_free(process->recovery_round);
+    process->recovery_round = NULL;
+    return agrees;
 }
 
 int directory_handover_and_restart(const struct process *process)

@@ -2,13 +2,15 @@
  * that `holdfast recover --running` or `holdfast restore --running` can work on it
  * (handover_request.h).
  *
- * A recovery takes a node out of its cluster for good, so it must not hit a working cluster by
- * mistake.  The node therefore releases its directory only if it has had no leader for longer than
- * an election takes.  A node that is merely cut off passes that test too.  So `holdfast recover`
- * also asks the other members whether the cluster still works (src/tools/recovery/old_members.h).
+ * Neither command may give a second cluster, and a silent node may be alive.  So the node agrees
+ * only if every other member, and every address in DNS, has replied to GET /raft/whois that it has
+ * no data.  A witness or a learner with a directory has data: a witness's mark may be the only
+ * evidence that this node lacks writes.
  *
- * A restore must never give a second cluster.  A node that waits without data agrees in three
- * steps:
+ * A node that is recovered has data, so of two recoveries, each stops the other.  It also accepts
+ * nodes that wait to join, because no other node is left that could admit them.
+ *
+ * A node that is restored has no data yet, so it agrees in three steps:
  *
  *   1. It announces the restore: its replies to GET /raft/whois say "restoring".
  *   2. Only then does it ask all nodes, in a new round of discovery.  Each must reply that it
@@ -27,7 +29,7 @@
  * by joining, for which there is no cluster but A's, or by bootstrapping, which needs all nodes and
  * therefore A.  A node that is already joining does not reply "empty".
  *
- * All this requires that a round reaches every node.  Every address in DNS must reply, and the
+ * A restore requires that a round reaches every node.  Every address in DNS must reply, and the
  * replies must come from at least --expect different nodes, including the asking one.  So a node is
  * missed only if there are more nodes than --expect, and DNS omits it. */
 #ifndef SERVER_DIRECTORY_DIRECTORY_HANDOVER_H
@@ -38,14 +40,13 @@
 struct process;
 struct node_status;
 
-/* Returns true if `holdfast recover --running` has asked the node to unlock its data directory, and
- * the node has had no leader for several election timeouts.  The caller must then close the node
- * and call directory_handover_and_restart.  Call about once a second while the node runs. */
+/* Answers `holdfast recover --running`.  Call about once a second while the node runs.  Returns
+ * true if the node has agreed.  The caller must then close it, and call
+ * directory_handover_and_restart. */
 bool directory_handover_is_due(struct process *process, const struct node_status *status);
 
-/* Answers `holdfast restore --running`, and agrees if `refusal` is NULL.  Returns true if the node
- * has agreed.  The caller must then end the startup, and call directory_handover_and_restart. */
-bool directory_handover_answer_restore(const struct process *process, const char *refusal);
+/* Answers the tool, and agrees if `refusal` is NULL.  Returns true if the node has agreed. */
+bool directory_handover_answer(const struct process *process, const char *refusal);
 
 /* Waits until the tool has finished with the data directory, and then restarts
  * the process.  The node must already be closed.  Returns an exit status only if SIGTERM or SIGINT

@@ -8,7 +8,6 @@
 #include <base/blob.h>
 #include <base/config/values.h>
 #include <base/encoding/json.h>
-#include <base/encoding/json_tree.h>
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/log.h>
@@ -16,21 +15,18 @@
 #include <base/os/random.h>
 #include <base/panic.h>
 #include <base/slice.h>
-#include <dial/http_client.h>
-#include <dial/name_lookup.h>
 #include <http/http.h>
 #include <server/bootstrap/ask_member.h>
 #include <server/bootstrap/first_start.h>
 #include <server/directory/directory_advice.h>
 #include <server/directory/directory_handover.h>
-#include <server/discovery/discover_dns.h>
 #include <server/discovery/discover_rules.h>
+#include <server/discovery/whois_round.h>
 #include <server/loop.h>
 #include <server/options/options.h>
 #include <server/process.h>
 #include <server/supervisor.h>
 #include <storage/datadir/handover_request.h>
-#include <wire/node_identity.h>
 
 #include <cjson/cJSON.h>
 #include <errno.h>
@@ -49,15 +45,8 @@ enum {
     PAUSE_MIN_MS = 250,
     PAUSE_MAX_MS = 4000,
     RESTORE_POLL_MS = 100,
-    REQUEST_TIMEOUT_MS = 2000,
     LOG_AGAIN_MS = 10 * 1000,
-    WHOIS_MAX = 16 * 1024,
     MARKER_ADVICE_MAX = 400,
-};
-
-struct whois_request {
-    struct discoverer *discoverer;
-    struct whois_reply *reply;
 };
 
 struct discoverer {
@@ -69,14 +58,8 @@ struct discoverer {
     struct event *sigterm, *sigint;
     bool ending;
     struct error_text failure; /* Why the node cannot start, or "". */
-    /* The DNS lookup in progress.  It is reset to NULL once the lookup's result has been stored in
-     * `query`. */
-    struct lookup *lookup;
-    struct discover_query query;
     struct discovery discovery;
-    struct round round;
-    struct whois_request requests[REPLIES_MAX];
-    uint32_t n_pending;
+    struct whois_round whois;
     struct error_text logged;
     uint64_t logged_ms;
 };
@@ -111,139 +94,16 @@ static void on_request(void *arg, struct http_request *request)
     ask_member_reply(request, &json);
 }
 
-/* ---- asking the other nodes */
-
-static bool read_address(const cJSON *item, char out[ADDRESS_MAX + 1])
-{
-    const char *text = cJSON_GetStringValue(item);
-    if (text == NULL || !address_valid(slice_text(text)))
-        return false;
-    snprintf(out, ADDRESS_MAX + 1, "%s", text);
-    return true;
-}
-
-static bool read_set(const cJSON *json, const char *name, struct address_list *out)
-{
-    const cJSON *item, *array = tree_get(json, name);
-    out->n = 0;
-    if (!cJSON_IsArray(array))
-        return false;
-    cJSON_ArrayForEach(item, array)
-    {
-        if (out->n == MEMBERS_MAX || !read_address(item, out->at[out->n]))
-            return false;
-        out->n++;
-    }
-    return true;
-}
-
-static void read_reply(const struct discovery *discovery, struct slice text,
-                       struct whois_reply *out)
-{
-    cJSON *json = cJSON_ParseWithLength(text.data, text.size);
-    const cJSON *expect = tree_get(json, "expect"), *item;
-    if (!read_address(tree_get(json, "raft_addr"), out->raft_addr)) {
-        cJSON_Delete(json);
-        return;
-    }
-    if (answer_id(json, "waits", &out->nonce) && read_set(json, "ready", &out->set) &&
-        cJSON_IsNumber(expect)) {
-        out->kind = WHOIS_WAITING;
-        out->is_restoring = tree_is_true(json, "restoring");
-        bool is_in_range = expect->valuedouble >= 0 && expect->valuedouble <= VOTERS_MAX;
-        out->expect = is_in_range ? (uint32_t)expect->valuedouble : 0;
-    } else if (answer_id(json, "cluster_id", &out->cluster) &&
-               read_set(json, "first_members", &out->set)) {
-        out->kind = WHOIS_MEMBER;
-        cJSON_ArrayForEach(item, tree_get(json, "vacant"))
-        {
-            const char *address = cJSON_GetStringValue(item);
-            if (address != NULL && strcmp(address, discovery->raft_addr) == 0)
-                out->vacant = true;
-        }
-    }
-    cJSON_Delete(json);
-}
-
-static void on_reply(void *arg, const struct http_client_response *response)
-{
-    struct whois_request *whois_request = arg;
-    struct whois_reply *reply = whois_request->reply;
-    whois_request->discoverer->n_pending--;
-    if (response->status == 200)
-        read_reply(&whois_request->discoverer->discovery, blob_slice(response->body), reply);
-    if (reply->kind != WHOIS_NONE &&
-        !certificate_matches_host(response->connection, reply->raft_addr)) {
-        log_warn("a node's certificate does not name the host of its raft address",
-                 "asked=%s raft_addr=%s", reply->contact, reply->raft_addr);
-        reply->kind = WHOIS_NONE;
-    }
-}
-
-static void send_whois(struct discoverer *discoverer, const char *contact)
-{
-    struct round *round = &discoverer->round;
-    struct http_client_request request =
-        ask_member_request(discoverer->tls, 0, contact, slice_text(""));
-    /* This request goes to an IP address from DNS, which the remote node's certificate probably
-     * does not name.  So accept any host name for now.  on_reply later checks the certificate
-     * against the raft address that the remote node gives in its answer. */
-    request.any_host = true;
-    request.response_max = WHOIS_MAX;
-    request.connect_timeout_ms = REQUEST_TIMEOUT_MS;
-    request.response_timeout_ms = REQUEST_TIMEOUT_MS;
-    for (uint32_t i = 0; i < round->n; i++)
-        if (strcmp(round->replies[i].contact, contact) == 0)
-            return;
-    if (round->n == REPLIES_MAX)
-        return;
-    struct whois_request *whois_request = &discoverer->requests[round->n];
-    *whois_request =
-        (struct whois_request){ .discoverer = discoverer, .reply = &round->replies[round->n] };
-    round->n++;
-    snprintf(whois_request->reply->contact, sizeof whois_request->reply->contact, "%s", contact);
-    discoverer->n_pending++;
-    http_client_start(discoverer->base, &request, on_reply, whois_request);
-}
-
-/* ---- the DNS lookup, which runs on another thread so that this node keeps answering requests */
-
-static void on_resolved(void *arg, const void *query)
-{
-    struct discoverer *discoverer = arg;
-    discoverer->lookup = NULL;
-    discoverer->query = *(const struct discover_query *)query;
-}
-
-static bool resolve(struct discoverer *discoverer, struct error_text *why)
-{
-    discoverer->lookup =
-        discover_lookup(discoverer->base, discoverer->options, on_resolved, discoverer);
-    if (discoverer->lookup == NULL)
-        return reject(why, "cannot start a lookup: too many threads or open files");
-    while (discoverer->lookup != NULL)
-        run_loop_for(discoverer, POLL_MS);
-    return discoverer->query.good || reject(why, "%s", discoverer->query.why.text);
-}
-
 /* ---- rounds */
 
 /* Asks all nodes.  Returns NULL if the lookup fails. */
 static const struct round *run_round(struct discoverer *discoverer, struct error_text *why)
 {
-    struct round *round = &discoverer->round;
-    const struct contacts *seen = &discoverer->query.found, *known = &discoverer->discovery.known;
-    if (!resolve(discoverer, why))
-        return NULL;
-    memset(round, 0, sizeof *round);
-    round->seen = *seen;
-    for (uint32_t i = 0; i < seen->n; i++)
-        send_whois(discoverer, seen->at[i]);
-    for (uint32_t i = 0; i < known->n; i++)
-        send_whois(discoverer, known->at[i]);
-    while (discoverer->n_pending > 0)
+    struct whois_round *whois = &discoverer->whois;
+    whois_round_start(whois, discoverer->base, discoverer->process, &discoverer->discovery.known);
+    while (!whois_round_is_done(whois))
         run_loop_for(discoverer, POLL_MS);
-    return round;
+    return whois_round_result(whois, why);
 }
 
 /* Locks the empty data directory.  If that fails, ends the discovery and returns false. */
@@ -261,7 +121,7 @@ static bool hold_directory(struct discoverer *discoverer)
 
 static bool is_restore_requested(const struct process *process)
 {
-    return process->directory != NULL && directory_restore_is_requested(process->directory);
+    return process->directory != NULL && handover_is_requested(process->directory);
 }
 
 /* Answers `holdfast restore --running` if it has asked, and ends the discovery if this node agrees.
@@ -274,8 +134,7 @@ static void answer_restore(struct discoverer *discoverer)
     if (!is_restore_requested(process))
         return;
     if (process->options.witness) {
-        directory_handover_answer_restore(process,
-                                          "a witness stores no data; restore another node");
+        directory_handover_answer(process, "a witness stores no data; restore another node");
         return;
     }
     discovery->is_restoring = true;
@@ -285,8 +144,7 @@ static void answer_restore(struct discoverer *discoverer)
         discovery_allows_restore(discovery, round, (uint32_t)process->options.expect, &why);
     if (discoverer->ending)
         return;
-    discovery->is_restoring =
-        directory_handover_answer_restore(process, is_allowed ? NULL : why.text);
+    discovery->is_restoring = directory_handover_answer(process, is_allowed ? NULL : why.text);
     if (discovery->is_restoring) {
         process->after_stop = AFTER_STOP_RELEASE;
         discoverer->ending = true;
@@ -382,7 +240,7 @@ static bool log_reason(struct discoverer *discoverer, const char *why)
  * That is the case if --expect is set, and no member of an existing cluster has answered. */
 static bool awaits_first_members(const struct discoverer *discoverer)
 {
-    return discoverer->discovery.expect > 0 && !discovery_found_member(&discoverer->round);
+    return discoverer->discovery.expect > 0 && !discovery_found_member(&discoverer->whois.round);
 }
 
 static enum discovery_verdict run_rounds(struct discoverer *discoverer)
@@ -393,8 +251,8 @@ static enum discovery_verdict run_rounds(struct discoverer *discoverer)
         enum discovery_verdict verdict = ask_and_decide(discoverer, &why);
         /* A node that asks in vain to join never pauses below, but must answer too. */
         if (verdict == DISCOVERY_JOIN && is_restore_requested(discoverer->process))
-            directory_handover_answer_restore(discoverer->process,
-                                              "another node has data, and this node joins it");
+            directory_handover_answer(discoverer->process,
+                                      "another node has data, and this node joins it");
         if (verdict != DISCOVERY_WAIT || discoverer->ending)
             return verdict;
         /* Notify systemd that this node is ready, although it is still waiting for the other
@@ -466,8 +324,8 @@ static void list_peers(const struct discovery *discovery, struct address_list *p
 /* Fills `join` with the members that answered in the last round, as if --join had named them. */
 static void list_members_to_join(const struct discoverer *discoverer, struct address_list *join)
 {
-    for (uint32_t i = 0; i < discoverer->round.n && join->n < VOTERS_MAX; i++) {
-        const struct whois_reply *reply = &discoverer->round.replies[i];
+    for (uint32_t i = 0; i < discoverer->whois.round.n && join->n < VOTERS_MAX; i++) {
+        const struct whois_reply *reply = &discoverer->whois.round.replies[i];
         if (reply->kind != WHOIS_MEMBER)
             continue;
         /* With TLS, use the raft address that the member reported.  The member's certificate may

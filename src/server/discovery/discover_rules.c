@@ -28,7 +28,9 @@
 #include <server/discovery/discover_rules.h>
 
 #include <base/encoding/text.h>
+#include <node/node.h>
 #include <raft/raft.h>
+#include <storage/directory_identity.h>
 #include <wire/node_identity.h>
 
 #include <stdio.h>
@@ -70,13 +72,19 @@ static bool is_self(const struct discovery *discovery, const struct whois_reply 
     return reply->kind == WHOIS_WAITING && reply->nonce == discovery->nonce;
 }
 
+/* A joining node names no set, so the rules for bootstrapping treat it as silent. */
+static bool names_set(const struct whois_reply *reply)
+{
+    return reply->kind == WHOIS_WAITING || reply->kind == WHOIS_MEMBER;
+}
+
 /* `set` holds the addresses of a cluster's initial members.  Returns true if the node that sent
  * `reply` is ready to bootstrap a cluster with those members, or already belongs to the cluster
  * that began with them. */
 static bool is_committed_to(const struct whois_reply *reply, const struct address_list *set)
 {
     raft_id ids[MEMBERS_MAX];
-    if (reply->kind == WHOIS_NONE || !same(&reply->set, set) || set->n > VOTERS_MAX)
+    if (!names_set(reply) || !same(&reply->set, set) || set->n > VOTERS_MAX)
         return false;
     for (uint32_t i = 0; i < set->n; i++)
         ids[i] = id_of_address(set->at[i]);
@@ -88,8 +96,7 @@ static bool is_committed_to(const struct whois_reply *reply, const struct addres
 static const struct whois_reply *reply_of(const struct round *round, const char *raft_addr)
 {
     for (uint32_t i = 0; i < round->n; i++)
-        if (round->replies[i].kind != WHOIS_NONE &&
-            strcmp(round->replies[i].raft_addr, raft_addr) == 0)
+        if (names_set(&round->replies[i]) && strcmp(round->replies[i].raft_addr, raft_addr) == 0)
             return &round->replies[i];
     return NULL;
 }
@@ -239,16 +246,29 @@ static void wanted_set(const struct discovery *discovery, const struct round *ro
     }
 }
 
-/* ---- after the loss of all disks */
+/* ---- restoring or recovering a running node */
+
+static bool has_asked_all(const struct round *round, struct error_text *why)
+{
+    return round->seen.total <= round->seen.n ||
+           reject(why, "DNS lists more addresses than this node can ask");
+}
+
+static bool has_no_data(const struct whois_reply *reply, struct error_text *why)
+{
+    if (reply->kind == WHOIS_NONE)
+        return reject(why, "%s does not answer, so it may have data", reply->contact);
+    return reply->kind != WHOIS_MEMBER || reject(why, "%s has data", reply->raft_addr);
+}
 
 static bool is_empty_and_idle(const struct discovery *discovery, const struct whois_reply *reply,
                               struct error_text *why)
 {
-    if (reply->kind == WHOIS_NONE)
-        return reject(why, "%s does not answer, so it may have data; try again when all nodes wait",
-                      reply->contact);
-    if (reply->kind == WHOIS_MEMBER)
-        return reject(why, "%s has data", reply->raft_addr);
+    if (!has_no_data(reply, why))
+        return reject(why, "%s; try again when all nodes wait without data", why->text);
+    if (reply->kind == WHOIS_JOINING)
+        return reject(why, "%s is joining a cluster; try again when it has given up",
+                      reply->raft_addr);
     if (reply->is_restoring && !is_self(discovery, reply))
         return reject(why, "%s is being restored", reply->raft_addr);
     if (reply->expect > 0 || reply->set.n > 0)
@@ -266,8 +286,8 @@ bool discovery_allows_restore(const struct discovery *discovery, const struct ro
     bool has_self = false;
     if (n_nodes == 0)
         return reject(why, "the number of nodes is unknown; start this node with --expect=N");
-    if (round->seen.total > round->seen.n)
-        return reject(why, "DNS lists more addresses than this node can ask");
+    if (!has_asked_all(round, why))
+        return false;
     for (uint32_t i = 0; i < round->n; i++) {
         const struct whois_reply *reply = &round->replies[i];
         if (!is_empty_and_idle(discovery, reply, why))
@@ -281,6 +301,35 @@ bool discovery_allows_restore(const struct discovery *discovery, const struct ro
         return reject(why, "found only %u of %s; try again when DNS lists all of them", n_empty,
                       COUNTED(n_nodes, "expected node"));
     return has_self || reject(why, "DNS does not list this node, so no other node would find it");
+}
+
+static bool has_lost_its_data(const struct node_member *member, const struct round *round,
+                              struct error_text *why)
+{
+    const struct whois_reply *reply = reply_at(round, member->raft_addr);
+    /* The member may have moved since the round began, or its name may lead to another node. */
+    if (reply == NULL ||
+        (reply->kind != WHOIS_NONE && strcmp(reply->raft_addr, member->raft_addr) != 0))
+        return reject(why, "%s does not answer as itself, so it may have data", member->raft_addr);
+    return has_no_data(reply, why);
+}
+
+bool discovery_allows_recovery(const struct identity *self, const struct node_member *members,
+                               uint32_t n_members, const struct round *round,
+                               struct error_text *why)
+{
+    for (const struct node_member *member = members; member != members + n_members; member++)
+        if (member->id != self->id && !has_lost_its_data(member, round, why))
+            return reject(why, "the member %s%s%s", member->name,
+                          member->name[0] != '\0' ? " at " : "", why->text);
+    for (const struct whois_reply *reply = round->replies; reply != round->replies + round->n;
+         reply++) {
+        bool is_own = reply->kind == WHOIS_MEMBER && reply->cluster == self->cluster &&
+                      reply->incarnation == raft_incarnation_of(self->incarnation);
+        if (!is_own && !has_no_data(reply, why))
+            return false;
+    }
+    return has_asked_all(round, why);
 }
 
 /* ---- the decision */
@@ -298,7 +347,7 @@ static void remember_contacts(struct discovery *discovery, const struct round *r
         bool is_in_offer = has(&discovery->ready, reply->raft_addr) ||
                            has(&discovery->withdrawn, reply->raft_addr);
         /* An address that has not answered may belong to one of those nodes. */
-        bool is_unidentified = reply->kind == WHOIS_NONE;
+        bool is_unidentified = !names_set(reply);
         if (is_in_offer || (is_unidentified && has_made_offer))
             memcpy(known->at[known->n++], reply->contact, sizeof known->at[0]);
     }

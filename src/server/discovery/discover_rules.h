@@ -12,12 +12,16 @@
 
 #include <stdbool.h>
 
+struct identity;
+struct node_member;
+
 /* What kind of node has answered GET /raft/whois. */
 enum whois_kind {
     WHOIS_NONE, /* No valid answer has come from a Holdfast node. */
     /* A node that is still looking for a cluster.  That may be the asking node itself. */
     WHOIS_WAITING,
-    WHOIS_MEMBER, /* A node that belongs to a cluster, and has a data directory. */
+    WHOIS_JOINING, /* A node without data that asks a cluster to admit it. */
+    WHOIS_MEMBER,  /* A node that belongs to a cluster, and has a data directory. */
 };
 
 struct whois_reply {
@@ -27,7 +31,8 @@ struct whois_reply {
     /* Only for WHOIS_WAITING: a random number that identifies the answering process.  It lets a
      * node recognize its own answer. */
     uint64_t nonce;
-    uint64_t cluster; /* Only for WHOIS_MEMBER: the id of the answering node's cluster. */
+    /* Only for WHOIS_MEMBER: the ids of the answering node's cluster and data directory. */
+    uint64_t cluster, incarnation;
     /* Only for WHOIS_WAITING: the value of the answering node's --expect flag, or 0 if the flag was
      * not given. */
     uint32_t expect;
@@ -92,6 +97,12 @@ bool discovery_found_member(const struct round *round);
  * nodes.  Otherwise writes the reason to `why`.  directory_handover.h has the rules. */
 bool discovery_allows_restore(const struct discovery *discovery, const struct round *round,
                               uint32_t n_nodes, struct error_text *why);
+
+/* Returns true if `round` shows that the node `self`, whose cluster has the `n_members` `members`,
+ * may be recovered.  Otherwise writes the reason to `why`.  directory_handover.h has the rules. */
+bool discovery_allows_recovery(const struct identity *self, const struct node_member *members,
+                               uint32_t n_members, const struct round *round,
+                               struct error_text *why);
 
 /* Decides from the results of `round` what this node does next, and updates `discovery`.  If the
  * verdict is DISCOVERY_WAIT, `why` receives the reason, for the log. */

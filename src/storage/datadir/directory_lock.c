@@ -26,7 +26,11 @@ enum {
      * directory (handover_request.h). */
     BYTE_RELEASE,
 };
-enum { RELEASE_POLL_MS = 50 };
+enum {
+    RELEASE_POLL_MS = 50,
+    /* A node that is trying to join answers only after it has tried all members. */
+    ANSWER_WAIT_MS = 120 * 1000,
+};
 
 static struct flock lock_on(off_t byte)
 {
@@ -84,37 +88,18 @@ bool directory_is_locked(const char *path, long *pid)
     return is_locked;
 }
 
-/* ---- asking a running node to release its directory */
+/* ---- asking a running node to release its directory
+ *
+ * The first byte of LOCK says whose turn it is.  The tool writes ASKED after it has locked its
+ * request, so it never reads an answer from before that.  The node writes a struct handover_answer
+ * after that byte, and then ANSWERED. */
 
-/* Closing `fd` would withdraw the request.  So on success, the caller leaves `fd` open until this
- * process exits. */
-static enum err lock_request(int fd, const char *path, struct error_text *why)
-{
-    struct flock request = lock_on(BYTE_RELEASE);
-    if (fd < 0)
-        return storage_fail_code(why, errno, "lock", path);
-    if (fcntl(fd, F_OFD_SETLK, &request) == 0)
-        return OK;
-    close(fd);
-    return storage_fail(why, ERR_LOCKED,
-                        "another command has already asked the node to release %.300s", path);
-}
+static const char ASKED = '?', ANSWERED = '!';
 
-enum err handover_request(const char *path, unsigned wait_ms, struct error_text *why)
+static bool begins_with(int fd, char wanted)
 {
-    long pid;
-    int fd = files_open(path, "LOCK", O_RDWR | O_NOFOLLOW);
-    if (fd < 0 && errno == ENOENT)
-        return OK;
-    enum err err = lock_request(fd, path, why);
-    if (err != OK)
-        return err;
-    for (unsigned waited_ms = 0; directory_is_locked(path, &pid); waited_ms += RELEASE_POLL_MS) {
-        if (waited_ms >= wait_ms)
-            return ERR_TIMEOUT;
-        usleep(RELEASE_POLL_MS * 1000);
-    }
-    return OK;
+    char found;
+    return pread(fd, &found, 1, 0) == 1 && found == wanted;
 }
 
 static bool has_handover_request(int fd)
@@ -130,7 +115,7 @@ bool handover_is_requested(const struct data_directory *directory)
 {
     /* Reuse the open descriptor.  This process holds a traditional POSIX lock on BYTE_HOLDER, and
      * would lose that lock by opening and closing the file again. */
-    return has_handover_request(directory->lock_fd);
+    return has_handover_request(directory->lock_fd) && begins_with(directory->lock_fd, ASKED);
 }
 
 bool handover_is_pending(const char *path)
@@ -140,20 +125,6 @@ bool handover_is_pending(const char *path)
     if (fd >= 0)
         close(fd);
     return is_pending;
-}
-
-/* ---- asking a waiting node to agree to a restore
- *
- * The first byte of LOCK says whose turn it is.  The tool writes ASKED after it has locked its
- * request, so it never reads an answer from before that.  The node writes a struct restore_answer
- * after that byte, and then ANSWERED. */
-
-static const char ASKED = '?', ANSWERED = '!';
-
-static bool begins_with(int fd, char wanted)
-{
-    char found;
-    return pread(fd, &found, 1, 0) == 1 && found == wanted;
 }
 
 enum err directory_check_waiting(const char *path, struct error_text *why)
@@ -173,7 +144,7 @@ enum err directory_check_waiting(const char *path, struct error_text *why)
                         path);
 }
 
-static bool read_answer(int fd, struct restore_answer *out)
+static bool read_answer(int fd, struct handover_answer *out)
 {
     if (!begins_with(fd, ANSWERED) || pread(fd, out, sizeof *out, 1) != (ssize_t)sizeof *out)
         return false;
@@ -182,42 +153,51 @@ static bool read_answer(int fd, struct restore_answer *out)
     return true;
 }
 
-static enum err await_answer(int fd, const char *path, unsigned wait_ms, struct restore_answer *out,
+static enum err fail_not_running(const char *path, struct error_text *why)
+{
+    return storage_fail(why, ERR_NOT_FOUND,
+                        "no node runs in %.300s at the moment; if it is restarting, try again; if "
+                        "it is stopped, omit --running",
+                        path);
+}
+
+static enum err await_answer(int fd, const char *path, struct handover_answer *out,
                              struct error_text *why)
 {
-    for (unsigned waited_ms = 0; waited_ms < wait_ms; waited_ms += RELEASE_POLL_MS) {
+    for (unsigned waited_ms = 0; waited_ms < ANSWER_WAIT_MS; waited_ms += RELEASE_POLL_MS) {
+        long pid;
         /* The node answers before it unlocks, so look in the opposite order. */
-        enum err err = directory_check_waiting(path, why);
+        bool is_locked = directory_is_locked(path, &pid);
         bool has_answer = read_answer(fd, out);
         if (has_answer && out->refusal.text[0] != '\0')
-            return storage_fail(why, ERR_LOCKED, "the node refuses the restore: %.450s",
-                                out->refusal.text);
-        if (err != OK)
-            return has_answer && err == ERR_NOT_FOUND ? OK : err;
+            return storage_fail(why, ERR_LOCKED, "the node refuses: %.700s", out->refusal.text);
+        if (!is_locked)
+            return has_answer ? OK : fail_not_running(path, why);
         usleep(RELEASE_POLL_MS * 1000);
     }
     return storage_fail(why, ERR_TIMEOUT, "the node in %.300s does not answer; see its log", path);
 }
 
-enum err directory_request_restore(const char *path, unsigned wait_ms, struct restore_answer *out,
-                                   struct error_text *why)
+enum err handover_request(const char *path, struct handover_answer *out, struct error_text *why)
 {
+    struct flock request = lock_on(BYTE_RELEASE);
     int fd = files_open(path, "LOCK", O_RDWR | O_NOFOLLOW);
-    enum err err = lock_request(fd, path, why);
-    if (err != OK)
-        return err;
+    out->refusal.text[0] = '\0';
+    if (fd < 0)
+        return errno == ENOENT ? fail_not_running(path, why)
+                               : storage_fail_code(why, errno, "lock", path);
+    if (fcntl(fd, F_OFD_SETLK, &request) != 0) {
+        close(fd);
+        return storage_fail(why, ERR_LOCKED,
+                            "another command has already asked the node to release %.300s", path);
+    }
+    /* Closing `fd` would withdraw the request, so it stays open until this process exits. */
     int code = files_write(fd, &ASKED, 1, 0);
-    return code == 0 ? await_answer(fd, path, wait_ms, out, why)
+    return code == 0 ? await_answer(fd, path, out, why)
                      : storage_fail_code(why, code, "write", path);
 }
 
-bool directory_restore_is_requested(const struct data_directory *directory)
-{
-    return has_handover_request(directory->lock_fd) && begins_with(directory->lock_fd, ASKED);
-}
-
-bool directory_answer_restore(const struct data_directory *directory,
-                              const struct restore_answer *answer)
+bool handover_reply(const struct data_directory *directory, const struct handover_answer *answer)
 {
     return files_write(directory->lock_fd, answer, sizeof *answer, 1) == 0 &&
            files_write(directory->lock_fd, &ANSWERED, 1, 0) == 0;

@@ -7,8 +7,8 @@
  * again.  src/server/directory/directory_handover.h says when it agrees.
  *
  * The tool asks by locking one byte of the file LOCK.  The kernel drops that lock when the tool
- * exits or crashes, so no stale request is left behind.  A restore also needs an answer, which the
- * node writes into that file. */
+ * exits or crashes, so no stale request is left behind.  The node writes its answer into that file.
+ */
 #ifndef STORAGE_DATADIR_HANDOVER_REQUEST_H
 #define STORAGE_DATADIR_HANDOVER_REQUEST_H
 
@@ -21,42 +21,31 @@
 
 struct data_directory;
 
-/* Asks the node that runs in the data directory `path` to close its files, and waits up to
- * `wait_ms` for that.  The request is a file lock, which this process holds until it exits.
- *
- * Returns ERR_TIMEOUT, without setting `why`, if the node keeps the directory open.  Any other
- * error is described in `why`. */
-MUST_CHECK enum err handover_request(const char *path, unsigned wait_ms, struct error_text *why);
+struct handover_answer {
+    struct error_text refusal; /* Why the node keeps the directory, or "" if it agrees. */
+    /* The node's settings, which a restore cannot know otherwise. */
+    char raft_addr[ADDRESS_MAX + 1];
+    uint64_t state_map_bytes;
+    uint64_t protections; /* Bits of enum recorded_protection.  With --insecure, all are set. */
+};
 
-/* Returns true if another process, such as `holdfast recover --running`, is asking this node to
- * close its data directory. */
+/* Asks the node that runs in `path` to release the directory until this process exits.  Returns OK
+ * once the node has agreed and has unlocked the directory.  Every error is described in `why`. */
+MUST_CHECK enum err handover_request(const char *path, struct handover_answer *out,
+                                     struct error_text *why);
+
+/* Returns true if a tool waits for this node's answer. */
 bool handover_is_requested(const struct data_directory *directory);
+/* Returns false if the answer cannot be written. */
+bool handover_reply(const struct data_directory *directory, const struct handover_answer *answer);
 /* Returns true while another process needs the data directory `path`.  The caller must not have the
  * directory open. */
 bool handover_is_pending(const char *path);
 
 /* ---- Restoring beside a node that waits without data */
 
-struct restore_answer {
-    struct error_text refusal; /* Why the node keeps the directory, or "" if it agrees. */
-    /* The node's settings, which the tool cannot know. */
-    char raft_addr[ADDRESS_MAX + 1];
-    uint64_t state_map_bytes;
-    uint64_t protections; /* Bits of enum recorded_protection.  With --insecure, all are set. */
-};
-
 /* Returns OK if a process holds the directory `path`, and the directory has no data. */
 MUST_CHECK enum err directory_check_waiting(const char *path, struct error_text *why);
-/* Asks the node that waits in `path` to release the directory for a restore.  Returns OK once the
- * node has agreed and has unlocked the directory.  Every error is described in `why`. */
-MUST_CHECK enum err directory_request_restore(const char *path, unsigned wait_ms,
-                                              struct restore_answer *out, struct error_text *why);
-
-/* Returns true if `holdfast restore --running` waits for this node's answer. */
-bool directory_restore_is_requested(const struct data_directory *directory);
-/* Returns false if the answer cannot be written. */
-bool directory_answer_restore(const struct data_directory *directory,
-                              const struct restore_answer *answer);
 /* Creates and locks the directory `path` for a node that waits without data, and removes what an
  * interrupted restore has left there.  The caller must have another guard against creating an empty
  * cluster, because RESTORING_FILE is removed too.  Close *out with data_directory_close. */

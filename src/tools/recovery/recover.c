@@ -21,7 +21,6 @@
 #include <storage/datadir/handover_request.h>
 #include <tools/doctor/cluster/doctor_recovery.h>
 #include <tools/recovery/new_cluster.h>
-#include <tools/recovery/old_members.h>
 #include <tools/tools.h>
 
 #include <inttypes.h>
@@ -30,14 +29,10 @@
 #include <string.h>
 #include <unistd.h>
 
-/* With --running, recover asks the running node to release its data directory, and waits this long
- * for the node to do so.  The node checks for such a request once a second. */
-enum { RELEASE_WAIT_MS = 10 * 1000 };
-
 struct dialogue {
     const char *path;
     const struct new_cluster_flags *flags;
-    char members[PEER_LIST_MAX]; /* Lists the old cluster's other members, separated by commas. */
+    char members[PEER_LIST_MAX]; /* The members that the operator must stop, separated by commas. */
     bool has_witness, confirmed;
     struct raft_position backup_end; /* The last entry that the backup is known to have. */
 };
@@ -98,15 +93,6 @@ static void explain(const struct recovery *r)
            "The revision jumps ahead and the history ends, so that watchers list their keys "
            "again.\n",
            r->last);
-}
-
-/* Raises *end to what the node has saved. */
-static void read_backup_end(const char *path, struct raft_position *end)
-{
-    struct stored_log log;
-    directory_log_facts(path, &log);
-    if (raft_is_before(*end, log.backup_end))
-        *end = log.backup_end;
 }
 
 static bool ask_confirmation(bool yes)
@@ -207,44 +193,34 @@ static bool check_fence(const char *path)
     return false;
 }
 
-/* Asks the node in the data directory `path` to close its files, and waits until it has.  The
- * request stays in force as long as `holdfast recover` runs.  Prints an error and returns false if
- * the node keeps its files open. */
+/* Makes the node that runs in `path` close its files until this process exits.  Prints an error and
+ * returns false if the node refuses (src/server/directory/directory_handover.h). */
 static bool pause_node(const char *path)
 {
     struct error_text why;
-    enum err err = handover_request(path, RELEASE_WAIT_MS, &why);
-    if (err == ERR_TIMEOUT)
-        return print_failure("the node in %s keeps running, because it has a leader, or has only "
-                             "just lost it; nothing was changed; see: holdfast doctor",
-                             path);
-    return err == OK || print_failure("%s", why.text);
-}
-
-/* Makes the node in `path` close its files, and checks that its cluster has no leader and cannot
- * elect one.  Prints an error and returns false if either step fails. */
-static bool take_from_lost_cluster(const char *path, const struct options *options,
-                                   struct raft_position *backup_end)
-{
-    struct error_text why;
     struct directory_scan scan;
+    struct handover_answer node;
     if (directory_scan(path, &scan, &why) != OK)
         return print_failure("%s", why.text);
-    /* An unlocked directory is no reason to skip the check.  The node may still be paused by an
-     * earlier run, which has refused the recovery. */
-    if (!scan.running)
-        return print_failure("no node runs in %s at the moment; nothing was changed; if the node "
-                             "is restarting, try again; if it is stopped, omit --running",
-                             path);
-    struct old_members *members = old_members_list(path, options->http_addr);
-    /* The order matters: pause_node also acts as a delay.  It blocks until our node has had no
-     * leader for several election timeouts, or fails if that takes too long.  After that delay, a
-     * leader without a majority has stepped down, so the other members no longer report it. */
-    bool is_lost = members != NULL && pause_node(path) && old_members_are_lost(members);
-    if (is_lost)
-        *backup_end = old_members_backup_end(members);
-    old_members_free(members);
-    return is_lost;
+    /* A node without data would take the request for a restore. */
+    if (!scan.log)
+        return print_failure("%s has no data; recover the node that `holdfast doctor` names", path);
+    if (handover_request(path, &node, &why) == OK)
+        return true;
+    print_failure("%s; nothing was changed", why.text);
+    if (node.refusal.text[0] == '\0')
+        return false;
+    char *recover = server_tool_command("recover", path);
+    fprintf(stderr,
+            "Before you give up any data, run `holdfast doctor`, and compare your backup.\n"
+            "If the majority is lost for good, and this node has the most data, do one of these:\n"
+            "  Start every other member without its data, with --discover or --join=%s, and try "
+            "again.\n"
+            "  Stop all members, also this one, and run `%s`.\n"
+            "docs/operations/lost-majority.md has the steps, also for Kubernetes.\n",
+            node.raft_addr, recover);
+    free(recover);
+    return false;
 }
 
 static int run(const struct options *options, const struct new_cluster_flags *flags)
@@ -260,17 +236,19 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
         return usage_error("--from-cluster must be 16 hexadecimal digits");
     server_data_path(options, path, sizeof path);
     struct dialogue dialogue = { .path = path, .flags = flags };
-    if (flags->running &&
-        !(check_fence(path) && take_from_lost_cluster(path, options, &dialogue.backup_end)))
+    if (flags->running && !(check_fence(path) && pause_node(path)))
         return EXIT_STATUS_USAGE;
     /* A running node may have been fenced while it was asked. */
     if (!check_fence(path))
         return EXIT_STATUS_USAGE;
-    read_backup_end(path, &dialogue.backup_end);
+    struct stored_log log;
     struct stored_state state;
+    directory_log_facts(path, &log);
+    dialogue.backup_end = log.backup_end;
     directory_state_facts(path, &state);
     dialogue.has_witness = state.has_witness;
-    server_stored_members(path, dialogue.members);
+    if (!flags->running)
+        server_stored_members(path, dialogue.members);
     const struct recovery_request request = { .name = options->id,
                                               .raft_addr = options->raft_addr,
                                               .min_revision = flags->min_revision,

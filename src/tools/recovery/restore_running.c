@@ -23,13 +23,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-enum {
-    /* A stream that pauses for this long is given up, to free its disk space.  The first byte may
-     * take any time, because the sender may have to replay a log. */
-    STALL_MS = 60 * 1000,
-    /* A node that is trying to join answers only after it has tried all members. */
-    ANSWER_WAIT_MS = 120 * 1000,
-};
+/* A stream that pauses for this long is given up, to free its disk space.  The first byte may take
+ * any time, because the sender may have to replay a log. */
+enum { STALL_MS = 60 * 1000 };
 
 #define INPUT_NAME "standard input"
 #define UNCHANGED "; nothing was changed"
@@ -123,8 +119,9 @@ int restore_running_take_directory(const char *path, const struct backup_file *b
                                    struct options *options)
 {
     struct error_text why;
-    struct restore_answer node;
-    if (directory_request_restore(path, ANSWER_WAIT_MS, &node, &why) != OK)
+    struct handover_answer node;
+    /* The node may have got data meanwhile, and would take the request for a recovery. */
+    if (directory_check_waiting(path, &why) != OK || handover_request(path, &node, &why) != OK)
         return usage_error("%s" UNCHANGED, why.text);
     /* Such a node would refuse to start on the restored data. */
     uint64_t lacking = server_lacking_protections(node.protections, backup->sm);

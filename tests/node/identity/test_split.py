@@ -51,7 +51,6 @@ class Split(unittest.TestCase):
         """Stops the nodes, as an operator would before pasting a command from their logs."""
         for node in nodes:
             wait_fenced(node)
-            self.assertFalse(node.status()["can_vote"])
             self.assertIn("this node is fenced", node.log())
             self.assertEqual(node.stop(), 0)
 
@@ -161,7 +160,6 @@ class Split(unittest.TestCase):
             wait_for("all raise the alarm", lambda: all("split" in alarms(node) for node in nodes))
             for node in nodes:
                 self.assertRegex(doctor_problems(node), "alarm split", node.name)
-            wait_for("the alarm does not keep it from voting", lambda: other.status()["can_vote"])
             self.assertIn(mistake.status()["other_cluster_at"], (nodes[0].raft_addr, other.raft_addr))
 
             cluster.nodes = nodes[:2]

@@ -51,8 +51,6 @@ class Processes(unittest.TestCase):
         known = "BACKUP HAS MORE.*holdfast restore"
         wait_for("it is refused", lambda: (survivor.status() or {}).get("waits_for"))
         self.assertRegex(doctor_problems(survivor), known + ".*holdfast recover")
-        self.assertRegex(run("recover", "--running", *survivor.flags(), input="").stdout, known)
-        wait_for("it runs again", lambda: (survivor.status() or {}).get("waits_for"))
         witness.stop()
         survivor.stop()
         self.assertRegex(run("recover", *survivor.flags(), input="").stdout, known)

@@ -172,7 +172,6 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     read_space(tree_get(json, "space"), &out->space);
     join_texts(tree_get(json, "can_lead"), ",", out->can_lead, sizeof out->can_lead);
     tree_copy_text(json, "waits_for", out->waits_for, sizeof out->waits_for);
-    out->can_vote = tree_is_true(json, "can_vote");
     out->witness = tree_is_true(json, "witness");
     out->fewer_copies_ms = number(json, "fewer_copies_ms");
     out->term = number(json, "term");

@@ -100,7 +100,6 @@ struct observed_node {
     /* True if the node is fenced, because the cluster at `newer_cluster_at` has replaced the node's
      * cluster. */
     bool is_fenced;
-    bool can_vote;
     /* True if the node is a survivor. */
     bool is_survivor;
     bool knows_survivors; /* True if the node's /status lists any survivors. */
