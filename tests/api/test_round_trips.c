@@ -499,10 +499,11 @@ TEST(the_manual_has_the_same_figures)
     snprintf(line, sizeof line, "%s/docs/about/performance.md", getenv("top_srcdir"));
     FILE *page = fopen(line, "r");
     ck_assert_msg(page != NULL, "cannot open %s", line);
-    while (fgets(line, sizeof line, page) != NULL && strncmp(line, "|---", 4) != 0)
+    while (fgets(line, sizeof line, page) != NULL && strstr(line, "| Round trips") == NULL)
         ;
+    ck_assert_ptr_nonnull(fgets(line, sizeof line, page)); /* The rule below the heading. */
     for (; fgets(line, sizeof line, page) != NULL && line[0] == '|'; n++)
-        ck_assert_msg(is_row(line), "the page's first table has a row that this test lacks: %s",
+        ck_assert_msg(is_row(line), "the page's table has a row that this test lacks: %s",
                       line);
     ck_assert_uint_gt(n, 0);
     fclose(page);
