@@ -732,7 +732,7 @@ static void on_upkeep_timer(int fd, short what, void *arg)
     node_status(process->node, &status);
     if (process->options.rejoin)
         server_sweep_old_directories(process, &status);
-    if (directory_handover_is_due(process, &status)) {
+    if (directory_handover_run(process, &status)) {
         process->after_stop = AFTER_STOP_RELEASE;
         begin_stop(process, process->options.stop_timeout_ms);
     }

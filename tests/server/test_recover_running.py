@@ -101,7 +101,7 @@ class LostMembers(unittest.TestCase):
             ask(cluster.wait_ready(), "PUT", "/kv/a", {"value": "1"})
             settle(cluster)
             survivor, second, *lost = cluster.nodes
-            expect_refusal(survivor, "it has a leader")
+            self.assertNotIn("without its data", expect_refusal(survivor, "no recovery is needed"))
             for node in lost:
                 node.kill()
             wait_leaderless(survivor)

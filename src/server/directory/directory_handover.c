@@ -29,6 +29,7 @@ bool directory_handover_answer(const struct process *process, const char *refusa
     snprintf(answer.raft_addr, sizeof answer.raft_addr, "%s", options->raft_addr);
     answer.state_map_bytes = options->state_map_bytes;
     answer.protections = options->insecure ? UINT64_MAX : server_protections(options);
+    answer.has_asked_members = process->recovery_round != NULL;
     if (refusal != NULL) {
         error_text_set(&answer.refusal, "%s", refusal);
         log_info("refused to release the data directory", "why=\"%s\"", refusal);
@@ -52,31 +53,32 @@ static void ask_members(struct process *process)
     whois_round_start(process->recovery_round, process->loop.base, process, &others);
 }
 
-static bool allows_recovery(const struct process *process, const struct node_status *status,
-                            struct error_text *why)
+static bool answer_after_round(const struct process *process)
 {
     struct node_member members[MEMBERS_MAX];
+    struct error_text why;
     uint32_t n = node_members(process->node, members);
-    if (process->options.witness)
-        return reject(why, "a witness stores no data; recover another member");
-    if (status->leader != 0)
-        return reject(why, "it has a leader");
-    const struct round *round = whois_round_result(process->recovery_round, why);
-    return round != NULL &&
-           discovery_allows_recovery(node_identity(process->node), members, n, round, why);
+    const struct round *round = whois_round_result(process->recovery_round, &why);
+    bool agrees = round != NULL &&
+                  discovery_allows_recovery(node_identity(process->node), members, n, round, &why);
+    return directory_handover_answer(process, agrees ? NULL : why.text);
 }
 
-bool directory_handover_is_due(struct process *process, const struct node_status *status)
+bool directory_handover_run(struct process *process, const struct node_status *status)
 {
-    struct error_text why;
     bool is_requested = process->directory != NULL && handover_is_requested(process->directory);
-    if (is_requested && process->recovery_round == NULL)
-        ask_members(process);
-    if (is_requested && !whois_round_is_done(process->recovery_round))
-        return false;
-    bool agrees =
-        is_requested && directory_handover_answer(
-                            process, allows_recovery(process, status, &why) ? NULL : why.text);
+    bool agrees = false;
+    if (is_requested && !process->options.witness && status->leader == 0) {
+        if (process->recovery_round == NULL)
+            ask_members(process);
+        if (!whois_round_is_done(process->recovery_round))
+            return false;
+        agrees = answer_after_round(process);
+    } else if (is_requested) {
+        directory_handover_answer(process, status->leader != 0
+                                               ? "it has a leader, so no recovery is needed"
+                                               : "a witness has no data; recover another member");
+    }
     whois_round_free(process->recovery_round);
     process->recovery_round = NULL;
     return agrees;

@@ -7,8 +7,9 @@
  * no data.  A witness or a learner with a directory has data: a witness's mark may be the only
  * evidence that this node lacks writes.
  *
- * A node that is recovered has data, so of two recoveries, each stops the other.  It also accepts
- * nodes that wait to join, because no other node is left that could admit them.
+ * A node that is being recovered has data, so two such nodes refuse because of each other.  It
+ * accepts nodes that wait to join.  It cannot know of members that were added while it was away,
+ * unless DNS lists them.
  *
  * A node that is restored has no data yet, so it agrees in three steps:
  *
@@ -43,7 +44,7 @@ struct node_status;
 /* Answers `holdfast recover --running`.  Call about once a second while the node runs.  Returns
  * true if the node has agreed.  The caller must then close it, and call
  * directory_handover_and_restart. */
-bool directory_handover_is_due(struct process *process, const struct node_status *status);
+bool directory_handover_run(struct process *process, const struct node_status *status);
 
 /* Answers the tool, and agrees if `refusal` is NULL.  Returns true if the node has agreed. */
 bool directory_handover_answer(const struct process *process, const char *refusal);

@@ -23,6 +23,7 @@ struct data_directory;
 
 struct handover_answer {
     struct error_text refusal; /* Why the node keeps the directory, or "" if it agrees. */
+    bool has_asked_members;    /* False if it refuses whatever the other members would say. */
     /* The node's settings, which a restore cannot know otherwise. */
     char raft_addr[ADDRESS_MAX + 1];
     uint64_t state_map_bytes;

@@ -41,7 +41,7 @@ static void name_members_to_stop(const char *members)
 {
     if (members[0] == '\0')
         return;
-    printf("First STOP ALL OTHER MEMBERS, also a witness, and keep those that are down from\n"
+    printf("First STOP ALL OTHER MEMBERS, even a witness, and keep those that are down from\n"
            "starting again.  Otherwise the old cluster can continue next to the new one.\n"
            "Skip this if you recover a copy for a test, on another address.\n");
     if (strcmp(members, "ADDRESS") != 0)
@@ -208,7 +208,7 @@ static bool pause_node(const char *path)
     if (handover_request(path, &node, &why) == OK)
         return true;
     print_failure("%s; nothing was changed", why.text);
-    if (node.refusal.text[0] == '\0')
+    if (node.refusal.text[0] == '\0' || !node.has_asked_members)
         return false;
     char *recover = server_tool_command("recover", path);
     fprintf(stderr,
@@ -216,7 +216,7 @@ static bool pause_node(const char *path)
             "If the majority is lost for good, and this node has the most data, do one of these:\n"
             "  Start every other member without its data, with --discover or --join=%s, and try "
             "again.\n"
-            "  Stop all members, also this one, and run `%s`.\n"
+            "  Stop all members, including this one, and run `%s`.\n"
             "docs/operations/lost-majority.md has the steps, also for Kubernetes.\n",
             node.raft_addr, recover);
     free(recover);
