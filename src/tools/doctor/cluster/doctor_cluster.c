@@ -381,6 +381,14 @@ static void choose_cluster(struct visits *visits, struct observed_cluster *out)
     free(other);
 }
 
+static bool any_down(const struct observed_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->n_members; i++)
+        if (cluster->members[i].health == HEALTH_DOWN)
+            return true;
+    return false;
+}
+
 /* Replaces `visits`, which are those of the previous sample. */
 static void sample(struct visits *visits, struct observed_cluster *out)
 {
@@ -389,7 +397,8 @@ static void sample(struct visits *visits, struct observed_cluster *out)
     memset(out, 0, sizeof *out);
     struct holdfast_result *info = query_members(db, NULL, out);
     visits_init(visits, db, NULL);
-    visits->earlier = &earlier;
+    /* If the leader hears from all members, one that was silent may only have paused. */
+    visits->earlier = !out->from_leader || any_down(out) ? &earlier : NULL;
     add_nodes(visits, info, out);
     holdfast_result_free(info);
     choose_cluster(visits, out);
@@ -431,14 +440,6 @@ static uint64_t leader_term(const struct observed_cluster *cluster)
             term = max_u64(term, node->term);
     }
     return term;
-}
-
-static bool any_down(const struct observed_cluster *cluster)
-{
-    for (uint32_t i = 0; i < cluster->n_members; i++)
-        if (cluster->members[i].health == HEALTH_DOWN)
-            return true;
-    return false;
 }
 
 /* Returns true if doctor should query the nodes again, because `cluster` may show a transient
