@@ -63,11 +63,6 @@ void http_client_cancel(struct http_client *client)
     free(client);
 }
 
-bool http_client_is_connected(const struct http_client *client)
-{
-    return client->remote.size > 0;
-}
-
 static void set_timer(struct http_client *client, uint32_t ms)
 {
     event_add(client->timer, &(struct timeval){ ms / 1000, ms % 1000 * 1000 });

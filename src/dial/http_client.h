@@ -88,9 +88,6 @@ typedef void http_client_fn(void *arg, const struct http_client_response *respon
 struct http_client *http_client_start(struct event_base *base,
                                       const struct http_client_request *request,
                                       http_client_fn *done, void *arg);
-/* Returns true if the TCP connection is established.  Call it only before the `done` callback has
- * run. */
-bool http_client_is_connected(const struct http_client *client);
 /* Stops and frees a client whose callback has not run yet.  Does nothing if `client` is NULL. */
 void http_client_cancel(struct http_client *client);
 

@@ -191,20 +191,13 @@ static void on_raft(struct node *node, raft_id from, const struct frame *frame, 
                                   .owner = body };
     }
     node->stats.msgs_in[msg->type]++;
-    if (lost_on_message(node, msg) || core_handle(node, &event, &source) != RAFT_OK)
+    if (lost_is_evident(node, msg) || core_handle(node, &event, &source) != RAFT_OK)
         return;
     bool is_from_leader = from == node->leader && msg->term == node->term;
     if (!is_from_leader || !commit_index_of(msg, &node->leader_commit))
         return;
     node->leader_contact_ms = node_now(node);
     reads_update_freshness(node);
-}
-
-/* A FRAME_INFO with the request id 0 is a *greeting*, which only makes its sender known. */
-static void on_info(struct node *node, raft_id from, const struct frame *frame)
-{
-    if (frame->request != 0)
-        info_on_request(node, from, frame);
 }
 
 static void on_report(struct node *node, raft_id from, const struct frame *frame)
@@ -218,7 +211,7 @@ static void (*const handlers[])(struct node *node, raft_id from, const struct fr
     [FRAME_FORWARD_REPLY] = writes_on_reply,
     [FRAME_READ_INDEX] = forwarded_on_read_index,
     [FRAME_READ_INDEX_REPLY] = reads_on_reply,
-    [FRAME_INFO] = on_info,
+    [FRAME_INFO] = info_on_request,
     [FRAME_INFO_REPLY] = info_on_reply,
     [FRAME_SNAPSHOT_OPEN] = sender_on_open,
     [FRAME_SNAPSHOT_OPEN_REPLY] = fetch_on_open_reply,

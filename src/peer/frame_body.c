@@ -16,7 +16,6 @@
 #include <wire/node_identity.h>
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 enum {

@@ -173,9 +173,9 @@ static void fail(struct link *link)
         report_unsent(link);
 }
 
-/* Call when `link` has timed out.  A network with a wrong MTU drops large packets, so that only the
- * bulk connection hangs.  If that is what happened, the next connection tries the other size of
- * TCP segments. */
+/* Call when `link` has got no response.  A network with a wrong MTU drops large packets, so that
+ * only the bulk connection hangs.  If the peer is otherwise well, the next connection therefore
+ * tries the other size of TCP segments.  If it is not, the next one uses the full size. */
 static void switch_segment_size(struct link *link)
 {
     const struct link *control = link->to->control;

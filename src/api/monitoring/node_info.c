@@ -34,7 +34,6 @@
 
 #include <event2/event.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 enum { WAITING_SILENCE_MS = 2000, SLOW_DISK_US = 250 * 1000, DAY_S = 24 * 60 * 60 };

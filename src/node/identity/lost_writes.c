@@ -18,7 +18,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 static const char ROW[] = "lost_writes";
 
@@ -78,7 +77,7 @@ static bool has_acknowledged_entries(const struct node *node, const struct raft_
                                  : last.index >= acknowledged.index;
 }
 
-bool lost_on_message(struct node *node, const struct raft_msg *msg)
+bool lost_is_evident(struct node *node, const struct raft_msg *msg)
 {
     if (!node->has_lost_writes && msg->type == RAFT_HEARTBEAT &&
         !has_acknowledged_entries(node, msg)) {

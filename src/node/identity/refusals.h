@@ -2,7 +2,7 @@
  * node was removed from the cluster, or that the node's data directory is not the one that the
  * cluster has on record.
  *
- * A peer may be faulty, so a single peer must not be able to stop a node that has data:
+ * A peer may be faulty, so a single peer's refusal must not stop a node that has data:
  *
  *   - A node that has no data yet stops when any peer refuses it.
  *   - A node that has data stops when a majority of the voters refuses it.  Those are the voters

@@ -212,7 +212,8 @@ void info_submit(struct node *node, struct op *op)
 
 void info_on_request(struct node *node, raft_id from, const struct frame *frame)
 {
-    if (node->role != RAFT_LEADER)
+    /* With the request number 0, the frame is a *greeting*, which only makes its sender known. */
+    if (node->role != RAFT_LEADER || frame->request == 0)
         return;
     struct frame reply = { .type = FRAME_INFO_REPLY, .request = frame->request };
     fill_view(node, &reply.info_reply);

@@ -100,7 +100,7 @@ struct node {
     /* ---- what this node knows of the leader */
 
     raft_index leader_commit; /* The commit index that the leader has last reported. */
-    bool has_lost_writes;     /* True while the node records that loss, before it stops. */
+    bool has_lost_writes;     /* The leader knows of more than this node has (lost_writes.h). */
     /* When the leader last reported its commit index, or 0 if it never has. */
     uint64_t leader_contact_ms;
     uint64_t leader_lost_ms; /* The time at which `leader` last became 0, or 0 if it never did. */

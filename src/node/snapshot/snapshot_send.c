@@ -487,7 +487,7 @@ static const char *choose_snapshot(struct node *node, struct receiver *receiver)
         if (slot == NULL)
             return ALL_IN_USE;
         if (peer != NULL && node_now(node) < peer->next_snapshot_ms)
-            return "the last snapshot for that member was made only just now";
+            return "the last snapshot for that member is too recent";
         if (!modes_can_create_snapshot(node))
             return "this node is installing a snapshot itself";
         if (!is_flushed_for(node, receiver))

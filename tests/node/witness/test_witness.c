@@ -13,7 +13,6 @@
 #include <statemachine/statemachine_members.h>
 #include <storage/mark_row.h>
 #include <storage/snapshot_store.h>
-#include <wire/frame/frame.h>
 
 enum { W = 2, SETTLE_MS = 5000 };
 
