@@ -503,8 +503,7 @@ TEST(the_manual_has_the_same_figures)
         ;
     ck_assert_ptr_nonnull(fgets(line, sizeof line, page)); /* The rule below the heading. */
     for (; fgets(line, sizeof line, page) != NULL && line[0] == '|'; n++)
-        ck_assert_msg(is_row(line), "the page's table has a row that this test lacks: %s",
-                      line);
+        ck_assert_msg(is_row(line), "the page's table has a row that this test lacks: %s", line);
     ck_assert_uint_gt(n, 0);
     fclose(page);
 }

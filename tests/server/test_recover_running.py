@@ -106,9 +106,9 @@ class LostMembers(unittest.TestCase):
                 node.kill()
             wait_leaderless(survivor)
             join = f"--join={survivor.raft_addr}"
-            for node in lost:
+            for node in lost:  # As their logs advise, although the recovered cluster has no member to replace.
                 shutil.rmtree(node.data)
-                advice.start_with(node, join)
+                advice.start_with(node, f"{join} --replace={node.name}")
             self.assertIn(join, expect_refusal(survivor, f"{second.name} at {second.raft_addr} has data"))
             second.kill()
             shutil.rmtree(second.data)

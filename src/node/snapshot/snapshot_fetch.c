@@ -537,7 +537,8 @@ static void offer_to_core(struct node *node)
         node->modes.installing = true;
         return;
     }
-    log_info("discarding a fetched snapshot that is outdated or contradicts this node", "index=%" PRIu64, fetch->info.index);
+    log_info("discarding a fetched snapshot that is outdated or contradicts this node",
+             "index=%" PRIu64, fetch->info.index);
     back_off(node);
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_ABORT });
 }

@@ -292,18 +292,8 @@ static raft_id find_former_self(const struct node_cluster *cluster, const struct
     return 0;
 }
 
-/* Call this when a joining node's --replace=X has failed because there is no member X.  If a member
- * already has the joining node's `name`, the operator may have meant that member, so `problem` gets
- * an error that points to that member.  Otherwise `problem` stays as it is. */
-static void suggest_member_to_replace(const struct node_cluster *cluster, struct slice name,
-                                      const struct member_change *change, struct problem *problem)
-{
-    /* Ignore the return value.  The call is made only for the error that it writes to `problem`. */
-    name_is_free(cluster, name, change, problem);
-}
-
 static bool read_add(const struct node_cluster *cluster, const struct json_value *values,
-                     struct member_change *change, struct problem *problem)
+                     bool has_caught_up, struct member_change *change, struct problem *problem)
 {
     raft_id id = 0;
     if (!read_address(&values[ADD_RAFT_ADDR], change, problem))
@@ -317,21 +307,28 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
                            "an id must be 16 hexadecimal digits");
     if (values[ADD_REJOIN].count != 0 && !values[ADD_REPLACE].present)
         change->id = find_former_self(cluster, &values[ADD_NAME], change->raft_addr, id);
-    change->type = values[ADD_REPLACE].present || change->id != 0 ? MEMBER_REPLACE : MEMBER_ADD;
     change->witness = values[ADD_WITNESS].count != 0;
     change->stay_learner = values[ADD_LEARNER].count != 0;
-    if (change->type == MEMBER_ADD)
-        change->id = id;
-    else
-        change->new_id = id;
+    change->new_id = id;
     const struct member_query replaced = { .text = values[ADD_REPLACE].text,
                                            .joiner_id = id,
                                            .joiner_addr = change->raft_addr };
     if (values[ADD_REPLACE].present && !member_lookup(cluster, &replaced, &change->id, problem) &&
         !find_unnamed_self(cluster, values, change)) {
-        if (values[ADD_NAME].present && problem->err == ERR_NO_MEMBER)
-            suggest_member_to_replace(cluster, values[ADD_NAME].text, change, problem);
-        return false;
+        if (!values[ADD_NAME].present || problem->err != ERR_NO_MEMBER)
+            return false;
+        /* A node that wants to replace its former self is simply added if that member is gone, as
+         * it is after a recovery. */
+        if (!has_caught_up || !slice_equal(replaced.text, values[ADD_NAME].text)) {
+            /* If a member has the node's name, the operator may have meant that one. */
+            name_is_free(cluster, values[ADD_NAME].text, change, problem);
+            return false;
+        }
+    }
+    change->type = change->id != 0 ? MEMBER_REPLACE : MEMBER_ADD;
+    if (change->type == MEMBER_ADD) {
+        change->id = id;
+        change->new_id = 0;
     }
     return !values[ADD_NAME].present ||
            name_is_free(cluster, values[ADD_NAME].text, change, problem);
@@ -430,7 +427,8 @@ static void add(struct call *call)
     bool good = read_body(call, add_specs, ADD_FIELDS, &tree, values, &problem) &&
                 is_for_this_cluster(call, &values[ADD_CLUSTER_ID], &problem) &&
                 is_compatible(call, values, &problem) &&
-                read_add(call->op.cluster, values, call_member_change(call), &problem) &&
+                read_add(call->op.cluster, values, call->op.type == OP_BARRIER,
+                         call_member_change(call), &problem) &&
                 certificate_matches(call, call_member_change(call), &problem);
     cJSON_Delete(tree);
     submit_or_fail(call, good, &problem);
