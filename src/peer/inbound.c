@@ -446,10 +446,11 @@ static bool check_process(struct endpoint *endpoint, const struct peer_links *pe
     struct refusal refusal;
     if (!link_has_other_process(&peer->links[LANE_CONTROL], sender->process))
         return true;
-    refusal_set(&refusal, REFUSED_DUPLICATE,
-                "another process is connected as this member, from %s; if one of the two runs on a "
-                "copy of the other's data directory, stop it",
-                peer->address.text);
+    refusal_set(
+        &refusal, REFUSED_DUPLICATE,
+        "another process with this node's id is connected from %s; if one of the two runs on a "
+        "copy of the other's data directory, stop it",
+        peer->address.text);
     if (log_due(&endpoint->refusal_logged_ms))
         log_recurring(LOG_LEVEL_WARN, "two processes run as one member, and only one is accepted",
                       "peer=%016" PRIx64 " accepted=%s refused=%s", peer->address.id,

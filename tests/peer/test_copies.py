@@ -34,7 +34,7 @@ class Copies(unittest.TestCase):
             return [link.get("refusal") for link in (node.status() or {}).get("unreachable", ())]
 
         wait_for("both other members refuse it", lambda: refusals() == ["duplicate"] * 2, every=0.1)
-        self.assertIn("another process is connected as this member", node.log())
+        self.assertIn("another process with this node's id", node.log())
         self.assertNotIn("--replace", node.log(), "that would evict the other process")
         self.assertEqual(node.request("GET", "/readyz").status, 503)
 

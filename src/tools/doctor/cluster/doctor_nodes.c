@@ -64,7 +64,8 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
           "keep the other members running, and check its disk; if all members are damaged, "
           "run holdfast recover on one, or restore a backup" },
         { "state_differs", "its data differs from the majority's: it serves no clients",
-          "stop it, move its data directory aside, and start it with --join and --replace" },
+          "stop it, move its data directory aside, and start it with --join and --replace; keep "
+          "that directory: if the others were rolled back, only it has the latest writes" },
         { "state_undecided", "the members hold different data and none has a majority",
           "start all members, so that a majority can decide; if all are running, run holdfast "
           "recover on the one whose data is right, which gives up the others' data" },

@@ -62,9 +62,9 @@ void doctor_advise_on_backup(struct raft_position last, struct raft_position bac
                  "FOLDER" ON_EACH_NODE,
                  backup_end.index);
     else
-        snprintf(
-            out, BACKUP_ADVICE_MAX,
-            "a backup may have more: if holdfast doctor --backup=PATH shows an entry after %" PRIu64
-            ", restore it with holdfast restore PATH" ON_EACH_NODE,
-            last.index);
+        snprintf(out, BACKUP_ADVICE_MAX,
+                 "a backup may have more: if PATH is a backup of this cluster, and holdfast doctor "
+                 "--backup=PATH shows an entry after %" PRIu64
+                 ", restore it with holdfast restore PATH" ON_EACH_NODE,
+                 last.index);
 }
