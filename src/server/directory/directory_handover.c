@@ -75,9 +75,9 @@ bool directory_handover_run(struct process *process, const struct node_status *s
             return false;
         agrees = answer_after_round(process);
     } else if (is_requested) {
-        directory_handover_answer(process, status->leader != 0
-                                               ? "it has a leader, so no recovery is needed"
-                                               : "a witness has no data; recover another member");
+        directory_handover_answer(
+            process, status->leader != 0 ? "it has a leader, so no recovery is needed"
+                                         : "a witness stores no data; recover another member");
     }
     whois_round_free(process->recovery_round);
     process->recovery_round = NULL;
