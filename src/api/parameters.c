@@ -5,6 +5,7 @@
  * ignored. */
 #include <api/parameters.h>
 
+#include <api/wrong_guesses.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/error_text.h>
@@ -287,8 +288,12 @@ static bool refuse_unknown(const struct http_request *request, uint64_t accepted
     const char *unknown = http_request_unknown_query(request, known);
     if (unknown == NULL)
         return true;
-    return problem_set(problem, ERR_BAD_REQUEST, n > 0 ? hint : "this path takes no parameters",
-                       "unknown parameter %s", problem_quote(slice_text(unknown)).text);
+    const char *advice = wrong_guesses_parameter_hint(unknown);
+    problem_set(problem, ERR_BAD_REQUEST, advice != NULL ? advice : "", "unknown parameter %s",
+                problem_quote(slice_text(unknown)).text);
+    text_append(problem->hint, sizeof problem->hint, "; ",
+                n > 0 ? hint : "this path takes no parameters");
+    return false;
 }
 
 const char *parameters_name(uint64_t bit)

@@ -19,6 +19,7 @@
 #include <api/security/request_checks.h>
 #include <api/security/watch_cookie.h>
 #include <api/witness_port.h>
+#include <api/wrong_guesses.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/slice.h>
@@ -240,7 +241,10 @@ static void refuse_route(struct call *call, enum http_method method, struct slic
             methods |= table[i].methods;
     if (methods == 0) {
         const struct route *near = nearest_route(path);
-        if (near != NULL)
+        const char *advice = wrong_guesses_path_hint(path);
+        if (advice != NULL)
+            snprintf(hint, sizeof hint, "%s", advice);
+        else if (near != NULL)
             snprintf(hint, sizeof hint, "did you mean %s? GET / lists the available paths",
                      strchr(near->label, '/'));
         call_reject(call, ERR_NO_ROUTE, hint, "there is nothing at %s", problem_quote(path).text);

@@ -204,7 +204,15 @@ bool json_read_value(struct slice body, bool is_optional, struct cJSON **tree, s
     struct json_value values[2];
 
     *tree = json_parse(body, problem);
-    if (*tree == NULL || !json_read_object(*tree, specs, 2, "", values, problem))
+    if (*tree == NULL)
+        return false;
+    for (const cJSON *node = (*tree)->child; node != NULL; node = node->next)
+        if (find_spec(specs, 2, node->string) == 2)
+            return problem_set(problem, ERR_BAD_REQUEST,
+                               "the body has only \"value\" or \"value_b64\"; options go in the "
+                               "query, as in ?ttl=30s; PUT /kv/{key}?raw stores any body as it is",
+                               "unknown member %s", problem_quote(slice_text(node->string)).text);
+    if (!json_read_object(*tree, specs, 2, "", values, problem))
         return false;
     if (is_optional && !values[0].present && !values[1].present)
         return true;

@@ -333,6 +333,52 @@ TEST(an_unknown_route_gets_404)
     rest_expect_error(rest_get(&rest, target), 404, "no_route", "not_applied", "xxx...\"", NULL);
 }
 
+TEST(the_requests_of_other_stores_get_a_hint)
+{
+    static const struct {
+        const char *method, *target, *body, *hint;
+    } rows[] = {
+        { "PUT", "/kv/a", "{\"value\":\"x\",\"ttl\":\"30s\"}", "?ttl=30s" },
+        { "PUT", "/kv/a", "{\"host\":\"db1\"}", "?raw" },
+        { "POST", "/locks/a", "{\"ttl\":\"30s\"}", "?ttl=30s" },
+        { "POST", "/leases?ttl=30s", "", "\"ttl\" in the body" },
+        { "GET", "/kv/?prefix=app/", "", "/kv?prefix=" },
+        { "GET", "/api/v1/keys/a", "", "/kv/{key}" },
+        /* etcd v2 */
+        { "PUT", "/v2/keys/a", "value=x", "/kv/{key}" },
+        { "GET", "/v2/members", "", "/cluster/info" },
+        { "GET", "/v2", "", "only v3" },
+        { "DELETE", "/kv/untouched?recursive=true", "", "/kv?prefix=" },
+        { "GET", "/kv/a?wait=true", "", "/watch?key=" },
+        { "PUT", "/kv/a?prevExist=false", "", "If-None-Match: *" },
+        { "PUT", "/kv/a?prevValue=x", "", "/txn" },
+        /* Consul */
+        { "GET", "/v1/kv/a", "", "/kv/{key}" },
+        { "GET", "/v1/status/leader", "", "no version" },
+        { "PUT", "/v1/session/create", "", "/leases" },
+        { "GET", "/kv/app/?recurse", "", "/kv?prefix=" },
+        { "GET", "/kv/app/?keys", "", "&keys_only" },
+        { "PUT", "/kv/a?cas=0", "x", "?if_revision=" },
+        { "PUT", "/kv/a?acquire=1", "x", "/locks/" },
+        /* Redis */
+        { "GET", "/SET/a/x", "", "/kv/{key}" },
+        { "POST", "/incr/a", "", "/batch" },
+        { "PUT", "/kv/a?EX=30", "x", "?ttl=30s" },
+        /* rqlite */
+        { "POST", "/db/execute", "[]", "no SQL" },
+        { "GET", "/nodes", "", "/cluster/info" },
+        { "GET", "/kv/a?level=none", "", "?consistency=stale; known parameters: timeout" },
+        { "GET", "/status?pretty", "", "jq; this path takes no parameters" },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct rest_response *response =
+            rest_request(&rest, rows[i].method, rows[i].target, NULL, slice_text(rows[i].body));
+        bool has_route = response->status != 404;
+        rest_expect_error(response, has_route ? 400 : 404, has_route ? "bad_request" : "no_route",
+                          "not_applied", NULL, rows[i].hint);
+    }
+}
+
 TEST(a_wrong_method_gets_405)
 {
     static const struct {
