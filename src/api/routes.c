@@ -268,6 +268,9 @@ static const struct route *find_route(struct http_request *request, bool from_no
 {
     enum http_method method = http_request_method(request);
     struct slice path = http_request_path(request);
+    /* A browser is led to the console.  Unlike the list of routes, that needs no credential. */
+    if (slice_equal(path, slice_text("/")) && kv_accepts(request, "text/html"))
+        path = slice_text("/ui");
     for (size_t i = 0; i < ROUTES; i++)
         if ((table[i].methods & method) != 0 && path_matches(&table[i], path, from_node))
             return &table[i];

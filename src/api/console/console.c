@@ -10,6 +10,7 @@
 #include <api/call.h>
 #include <api/problem.h>
 #include <api/respond.h>
+#include <base/blob.h>
 #include <base/err.h>
 #include <base/slice.h>
 #include <http/http.h>
@@ -51,6 +52,11 @@ const struct web_file *api_console_file(struct slice path)
 void console_get(struct call *call)
 {
     struct slice path = http_request_path(call->http);
+    if (slice_equal(path, slice_text("/"))) {
+        call->location = memory_strdup("/ui");
+        call_reply(call, 307, NULL, slice_of("", 0));
+        return;
+    }
     const struct web_file *file = api_console_file(path);
     if (file == NULL) {
         call_reject(call, ERR_NO_ROUTE, "the console is at /ui", "there is nothing at %s",
