@@ -20,6 +20,7 @@
 #include <wire/cluster_version.h>
 #include <wire/formats.h>
 
+#include <ctype.h>
 #include <event2/event.h>
 #include <signal.h>
 #include <stdio.h>
@@ -86,7 +87,12 @@ static int unknown_command(const char *name, const char *next)
         names[n] = commands[n].name;
     for (const struct client_command *c = client_commands; c->name != NULL && n < NAMES_MAX; c++)
         names[n++] = c->name;
-    const char *nearest = nearest_word(name, names, n);
+    char lower[64];
+    snprintf(lower, sizeof lower, "%s", name);
+    for (char *c = lower; *c != '\0'; c++)
+        *c = (char)tolower((unsigned char)*c);
+    const char *nearest =
+        client_command_find(client_commands, lower) != NULL ? lower : nearest_word(lower, names, n);
     if (nearest != NULL)
         return usage_error("there is no command \"%s\"; did you mean \"%s\"?", name, nearest);
     return usage_error("there is no command \"%s\"; see: holdfast help", name);

@@ -99,6 +99,13 @@ static const char *our_names_for(const char *name, size_t size)
 {
     static const char *const names[][2] = {
         { "name", "id" },
+        { "node-id", "id" },
+        { "bootstrap-expect", "expect" },
+        { "retry-join", "join" },
+        { "cas", "if-revision" },
+        { "modify-index", "if-revision" },
+        { "swap-with-index", "if-revision" },
+        { "separator", "delimiter" },
         { "o", "output" },
         { "w", "output" },
         { "write-out", "output" },
@@ -128,7 +135,12 @@ static const char *advice_for(const char *command, const char *name)
          * every subcommand. */
         const char *commands, *names, *advice;
     } rows[] = {
-        { "get", "prefix recurse keys-only limit order sort-by", "use: holdfast list PREFIX" },
+        { "get", "prefix recurse recursive keys keys-only limit order sort-by",
+          "use: holdfast list PREFIX" },
+        { "delete", "recurse recursive dir", "use: holdfast delete --prefix=PREFIX" },
+        { "put set", "swap-with-value", "use: holdfast txn if KEY value = OLD then set KEY NEW" },
+        { "import", "prefix", "to copy keys to another prefix, see docs/clients/command-line.md" },
+        { "server", "dev", "leave it out: without flags, the node is a cluster of one" },
         { "get", "from-key", "use: holdfast list --start=KEY" },
         { "get", "count-only", "use: holdfast list PREFIX --count" },
         { "get", "print-value-only", "leave it out: only the value is printed" },
@@ -137,7 +149,7 @@ static const char *advice_for(const char *command, const char *name)
         { "status defrag", "cluster", "leave it out: all members are included" },
         { "health", "cluster", "for each member's health, use: holdfast member list" },
         { "compact", "physical", "to shrink the files afterwards, use: holdfast defrag" },
-        { "list", "recurse", "leave it out: all keys with the prefix are listed" },
+        { "list", "recurse recursive", "leave it out: all keys with the prefix are listed" },
         { "list", "order", "keys are in ascending order, or descending with --reverse" },
         { "restore", "bump-revision mark-compacted", "leave it out: the revision always jumps" },
         { "restore", "to rev revision timestamp target target-time", "use --at=WHEN" },

@@ -8,6 +8,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 const struct client_command *client_command_find(const struct client_command *commands,
                                                  const char *name)
@@ -26,6 +27,8 @@ static const char *const equivalents[][2] = {
     { "kv get", "get KEY" },
     { "kv put", "put KEY VALUE" },
     { "kv delete", "delete KEY" },
+    { "kv export", "export PREFIX" },
+    { "kv import", "import FILE" },
     { "snapshot save", "backup FILE" },
     { "snapshot restore", "restore FILE" },
     { "snapshot status", "doctor --backup=FILE" },
@@ -64,6 +67,26 @@ static const char *const equivalents[][2] = {
     { "add", "batch add KEY NUMBER [min=N] [max=N] [ttl=30s]" },
     { "append", "batch append PREFIX VALUE" },
     { "pop", "batch pop PREFIX [to=CLAIMS ttl=1m]" },
+    { "decr", "batch add KEY -1" },
+    { "incrby", "batch add KEY NUMBER" },
+    { "lpush", "batch append PREFIX VALUE" },
+    { "rpush", "batch append PREFIX VALUE" },
+    { "lpop", "batch pop PREFIX" },
+    { "rpop", "batch pop PREFIX" },
+    { "blpop", "batch --wait=30s pop PREFIX" },
+    { "mget", "batch get KEY get KEY" },
+    { "mset", "batch set KEY VALUE set KEY VALUE" },
+    { "setex", "put KEY VALUE --ttl=30s" },
+    { "setnx", "put KEY VALUE --if-revision=0" },
+    { "mk", "put KEY VALUE --if-revision=0" },
+    { "mkdir", "put DIRECTORY/KEY VALUE; a directory is only a prefix" },
+    { "exists", "get KEY, which exits with 1 if there is no such key" },
+    { "ttl", "get KEY --output=json" },
+    { "subscribe", "watch PREFIX" },
+    { "flushall", "delete --all" },
+    { "dbsize", "list --count" },
+    { "cluster-health", "health" },
+    { "nodes", "member list" },
     { "write", "put" },
     { "read", "get" },
     { "members", "member list" },
@@ -91,7 +114,7 @@ const char *client_command_suggest(const char *word, const char *next)
     char both[64];
     snprintf(both, sizeof both, "%s %s", word, next != NULL ? next : "");
     for (size_t i = 0; i < sizeof equivalents / sizeof equivalents[0]; i++) {
-        if (strcmp(equivalents[i][0], both) == 0 || strcmp(equivalents[i][0], word) == 0)
+        if (strcasecmp(equivalents[i][0], both) == 0 || strcasecmp(equivalents[i][0], word) == 0)
             return equivalents[i][1];
     }
     return NULL;
