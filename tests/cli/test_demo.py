@@ -77,6 +77,14 @@ class DemoTest(unittest.TestCase):
             for name, (_, pid) in nodes.items():
                 self.assertTrue(gone(pid), f"{name} was left behind")
 
+    @unittest.skipUnless(shutil.which("mdb_stat"), "lmdb-utils is not installed")
+    def test_the_printed_lmdb_commands_find_a_key(self):
+        with Demo("--nodes=1") as demo:
+            wait_for("a key is written", lambda: self.writes(demo.nodes()["node1"][0]))
+            stat, dump = re.findall(r"(?m)^  (mdb_.*)", demo.output)
+            self.assertIn(b"Status of keys", subprocess.check_output(stat, shell=True))
+            wait_for("the key shows", lambda: b"\n hello\n" in subprocess.check_output(dump, shell=True), every=0.2)
+
     @staticmethod
     def writes(url):
         try:

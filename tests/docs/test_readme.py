@@ -3,10 +3,13 @@
 etcdctl."""
 
 import json
+import re
+import shutil
 import unittest
 
 from support import ram_disk
-from support.cluster import HANG_S, main
+from support.cluster import HANG_S, main, wait_for
+from support.examples import ROFF_PART, read, without_escapes
 from support.guides import Page, ReadmeCluster, assert_shows, blocks
 
 setUpModule = ram_disk.use_in_module
@@ -54,6 +57,27 @@ class Readme(unittest.TestCase):
         )
         self.assertEqual(self.node.put("app/new", b"x").status, 200)
         self.assertEqual(next(events), ("put", "app/new"))
+
+    @unittest.skipUnless(shutil.which("mdb_stat"), "lmdb-utils is not installed")
+    def test_lmdb_tools_find_a_key_and_its_value(self):
+        """The README begins what FILES in holdfast-server(8) continues."""
+        large = "large" * 1000
+        for key, value in ("app/hello", "earlier"), ("app/hello", "world"), ("app/large", large):
+            self.assertEqual(self.node.put(key, value.encode()).status, 200)
+        (commands,) = blocks("README.md", "Look into the files")
+        wait_for("the last key shows", lambda: "\n app/large\n" in self.paste(commands), every=0.2)
+
+        files = re.search(r"(?ms)^\.Sh FILES$(.*?)^\.Sh ", read("man/holdfast-server.8"))[1]
+        displays = "".join(without_escapes(part["display"] or "") for part in ROFF_PART.finditer(files))
+        stat, key, value, state, log = map(self.paste, displays.splitlines())
+        self.assertCountEqual(
+            " , ".join(re.findall(r"(?m)^\.It Li (.*)", files)).split(" , "), re.findall(r"(?m)^Status of (\w+)$", stat)
+        )
+        self.assertEqual(key, " app/hello\n")
+        self.assertIn("app/helloworld", value)
+        self.assertRegex(state, "app/hello.*world")
+        self.assertRegex(log, "app/hello.*world")
+        self.assertIn("app/largelarge", self.paste("mdb_dump -p -s parts data/node1/state"))
 
     def test_the_example_of_the_introduction_works(self):
         page = Page("docs/index.md")

@@ -80,10 +80,11 @@ static void print_lines_to_try(const struct demo *demo, unsigned leader)
            "  curl -X DELETE %s/kv/hello\n"
            "  curl %s/cluster/info\n"
            "  curl %s/status\n"
-           "  mdb_stat -a %s/node1/log\n"
+           "  mdb_stat -a %s/node1/state\n"
+           "  mdb_dump -p -s keys %s/node1/state   # a write can take 20 s to show here\n"
            "  kill -9 %d        # the leader: see which node takes over\n\n"
            "Ctrl-C stops the cluster.\n",
-           first, other, first, first, other, demo->dir, (int)demo->nodes[leader].pid);
+           first, other, first, first, other, demo->dir, demo->dir, (int)demo->nodes[leader].pid);
     fflush(stdout);
 }
 
