@@ -88,7 +88,13 @@ class ClientPages(unittest.TestCase):
 
     def test_http(self):
         page = self.open_page("http")
-        for heading in "Write and read a key", "Do several things at once", "Retry a write safely":
+        for heading in (
+            "Write and read a key",
+            "List, expire and delete keys",
+            "Compare and swap",
+            "Do several things at once",
+            "Retry a write safely",
+        ):
             self.check_section(page, heading)
         self.cluster.wait_applied()
         self.check_section(page, "Read without a majority")

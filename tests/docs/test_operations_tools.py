@@ -1,14 +1,16 @@
 #!/usr/bin/env python3
-"""The commands of docs/operations that need HAProxy or Prometheus do what the pages say."""
+"""The commands of docs/operations and the README that need HAProxy, Prometheus, age or make do what the pages say."""
 
+import os
 import pathlib
 import re
 import shutil
 import unittest
 
 from support import ram_disk
-from support.cluster import TOP, main, wait_for
+from support.cluster import TOP, Node, main, wait_for
 from support.etcd_programs import need
+from support.guides import blocks
 from support.manual import ManualCluster, PracticeCluster
 
 BALANCER = "docs/operations/load-balancer.md"
@@ -39,6 +41,19 @@ class Tools(unittest.TestCase):
             every=0.2,
         )
         cluster.follow(BALANCER, "Check the result")
+
+    def test_the_readme_installs_and_starts_a_node(self):
+        cluster = self.enterContext(ManualCluster())
+        install, server = "".join(blocks("README.md", "Install it, and start one node")).splitlines()
+        os.symlink(os.path.abspath(os.environ.get("top_builddir", ".")), f"{cluster.directory}/build")
+        cluster.paste(f'unset MAKEFLAGS; sudo() {{ "$@" DESTDIR="$PWD/root"; }}\n{install}')
+        (program,) = pathlib.Path(cluster.directory).glob("root/**/bin/holdfast")
+        node = Node(cluster, "node1", cluster.ports.take(), cluster.ports.take())
+        cluster.nodes.append(node)
+        free_ports = f"HOLDFAST_HTTP_ADDR={node.http_addr}", f"HOLDFAST_RAFT_ADDR={node.raft_addr}"
+        node.launch(["env", f"PATH={program.parent}", *free_ports, *server.split()])
+        self.assertEqual(cluster.wait_ready().put("hello", b"world").status, 200)
+        self.assertTrue(os.path.isdir(f"{cluster.directory}/data/node1/state"))
 
     def test_promtool_accepts_the_example(self):
         need("promtool")
