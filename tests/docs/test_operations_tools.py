@@ -55,6 +55,20 @@ class Tools(unittest.TestCase):
         self.assertEqual(cluster.wait_ready().put("hello", b"world").status, 200)
         self.assertTrue(os.path.isdir(f"{cluster.directory}/data/node1/state"))
 
+    def test_a_backup_is_encrypted_and_restored(self):
+        need("age")
+        cluster = self.enterContext(PracticeCluster())
+        cluster.paste("holdfast put key secret-value")
+        cluster.follow("docs/operations/backup.md", "Encrypt a backup")
+        (encrypted,) = pathlib.Path(cluster.directory).glob("*.backup*")
+        self.assertNotIn(b"secret-value", encrypted.read_bytes())
+        for node in cluster.running():
+            node.kill()
+        cluster.paste("rm -rf data")
+        cluster.follow("docs/operations/backup.md", "Decrypt it")
+        cluster.follow("docs/operations/restore.md", "Restore from a backup file", "Start the new cluster")
+        self.assertEqual(cluster.wait_ready().get("key").body, b"secret-value")
+
     def test_promtool_accepts_the_example(self):
         need("promtool")
         cluster = self.enterContext(ManualCluster())
