@@ -85,6 +85,18 @@ class ClientPages(unittest.TestCase):
         assert_shows(*page.outputs("Use it in a script"), self.cluster.paste(add))
         self.assertEqual(self.cluster.paste(lock), "only one at a time\n")
         self.assertRegex(self.paste(page, "Look at the cluster"), r"(?ms) leader .*^0 failed")
+        self.check_copy(*page.commands("Copy keys to another prefix"))
+
+    def check_copy(self, commands):
+        node = self.cluster.nodes[0]
+        self.cluster.paste(r"printf '\377\0' | holdfast put prod/prod/bytes -; holdfast put prod/brief 1 --ttl=1h")
+        self.cluster.paste(commands)
+        self.assertEqual(node.get("stage/prod/bytes").body, b"\xff\0")
+        self.assertIn("ttl_ms", node.request("GET", "/kv/stage/brief").json())
+
+        self.cluster.paste("holdfast delete --prefix=stage/; holdfast put --percent prod/%FF 1")
+        self.assertIn("a key is not text", self.cluster.paste(f"! ({commands})"))
+        self.assertEqual(self.cluster.paste("holdfast list stage/ --count"), "0\n")
 
     def test_http(self):
         page = self.open_page("http")
