@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """A second process starts on a copy of a member's data directory, as on a cloned machine.  The members refuse
-it while they are connected to the first one."""
+it while they are connected to the first one, and it soon gives up."""
 
 import os
 import shutil
@@ -29,14 +29,21 @@ class Copies(unittest.TestCase):
 
         return start
 
-    def expect_refusal(self, node):
-        def refusals():
-            return [link.get("refusal") for link in (node.status() or {}).get("unreachable", ())]
+    def expect_refusal(self, node, meanwhile):
+        """A process that kept trying would get in at the next member that restarts."""
 
-        wait_for("both other members refuse it", lambda: refusals() == ["duplicate"] * 2, every=0.1)
-        self.assertIn("another process with this node's id", node.log())
+        def has_exited():
+            meanwhile()
+            return node.process.poll() is not None
+
+        wait_for("it gives up", has_exited, every=0.5)
+        self.assertEqual(node.process.returncode, 77)
+        self.assertIn("the cluster refuses this node: another process with this node's id", node.log())
         self.assertNotIn("--replace", node.log(), "that would evict the other process")
-        self.assertEqual(node.request("GET", "/readyz").status, 503)
+
+    def check_writes(self, nodes):
+        for node in nodes:
+            self.assertEqual(node.put("key", b"value").status, 200)
 
     def wait_connected(self, node, others):
         for other in others:
@@ -61,10 +68,8 @@ class Copies(unittest.TestCase):
                 copies = [self.copy_of(original, keeps_address) for keeps_address in (True, False)]
                 self.check_serves(original.start())
                 self.wait_connected(original, others)
-                for start in copies:
-                    self.expect_refusal(start())
-                    for node in cluster.nodes:
-                        self.assertEqual(node.put("key", b"value").status, 200)
+                for copy in [start() for start in copies]:
+                    self.expect_refusal(copy, lambda: self.check_writes(cluster.nodes))
                 others[1].kill()
                 self.check_serves(original)
 
@@ -79,7 +84,7 @@ class Copies(unittest.TestCase):
             wait_for("the copy has a leader", lambda: (copy.status() or {}).get("leader"))
             self.check_serves(copy)
             original.resume()
-            self.expect_refusal(original)
+            self.expect_refusal(original, lambda: self.check_writes([copy]))
             other.kill()
             self.check_serves(leader)
 

@@ -26,8 +26,9 @@ static void stop(struct node *node, const char *what)
     struct refusal refusal;
     refusal_set(
         &refusal, REFUSED_REPLACED,
-        "%.512s: this is an old copy of the data directory, or the disk has lost writes; it "
-        "must not vote again: move the directory aside, and replace the member",
+        "%.512s: this is an old copy of the data directory, the disk has lost writes, or a clone "
+        "has run as this member; it must not vote again: keep the directory, and unless the member "
+        "runs elsewhere, replace it",
         what);
     node->host.refused(node->host.arg, &refusal);
 }
@@ -83,9 +84,9 @@ bool lost_is_evident(struct node *node, const struct raft_msg *msg)
         !has_acknowledged_entries(node, msg)) {
         char text[META_TEXT_MAX];
         snprintf(text, sizeof text,
-                 "the log ends at entry %" PRIu64 ", but entry %" PRIu64
+                 "the log ends at entry %" PRIu64 " in term %" PRIu64 ", but entry %" PRIu64
                  " was acknowledged here in term %" PRIu64,
-                 raft_last_position(node->raft).index, msg->heartbeat.match, msg->term);
+                 raft_last_position(node->raft).index, node->term, msg->heartbeat.match, msg->term);
         log_writer_save_row(node, ROW, text);
         node->has_lost_writes = true;
     }

@@ -170,9 +170,22 @@ static void dispute(struct node *node, const struct peer *peer, const char *why)
     node_wake(node);
 }
 
+/* Records that `peer` is connected to another process of this member.  Returns true if that has
+ * lasted too long for a process that has died without closing its connections. */
+static bool has_living_duplicate(const struct node *node, struct peer *peer)
+{
+    enum { DUPLICATE_GRACE_MS = 15 * 1000 };
+    if (peer->duplicate_ms == 0 || node_now(node) >= peer->duplicate_ms + REFUSAL_VALID_MS)
+        peer->duplicate_since_ms = node_now(node);
+    peer->duplicate_ms = node_now(node);
+    return peer->duplicate_ms >= peer->duplicate_since_ms + DUPLICATE_GRACE_MS;
+}
+
 enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const struct refusal *refusal)
 {
     struct peer *peer = peers_find(node, by);
+    if (peer == NULL)
+        return REFUSAL_IGNORED;
     bool is_founder = refusals_is_lone_founder(node);
     bool is_empty = has_no_data(node);
     bool says_removed = refusal->kind == REFUSED_REMOVED;
@@ -182,8 +195,9 @@ enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const stru
     /* REFUSED_STILL_LISTED is expected after `holdfast recover` or `restore`.  But a lost disk has
      * the same effect. */
     bool says_replaced = refusal->kind == REFUSED_REPLACED ||
-                         (refusal->kind == REFUSED_STILL_LISTED && may_have_lost_disk);
-    if (peer == NULL || !(says_removed || says_replaced))
+                         (refusal->kind == REFUSED_STILL_LISTED && may_have_lost_disk) ||
+                         (refusal->kind == REFUSED_DUPLICATE && has_living_duplicate(node, peer));
+    if (!says_removed && !says_replaced)
         return REFUSAL_IGNORED;
     peer->refused_ms = node_now(node);
     peer->refused_cause = says_removed ? refusal->cause : REMOVAL_REPLACED;

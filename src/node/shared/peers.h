@@ -57,6 +57,8 @@ struct peer {
     /* When this node last asked the peer again, to see whether the answer is still "removed" or
      * "replaced". */
     uint64_t refusal_rechecked_ms;
+    /* The first and the last time in the peer's latest series of refusals as a duplicate. */
+    uint64_t duplicate_since_ms, duplicate_ms;
 
     /* True if the peer has notified this node directly that the peer has a new address.  From then
      * on, addresses in the replicated state no longer overwrite `raft_addr`. */

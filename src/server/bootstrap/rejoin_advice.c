@@ -247,6 +247,9 @@ void server_refused(const struct process *process, const struct refusal *refusal
 {
     const char *by =
         process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
+    /* Do not suggest --replace, which would remove the other process from the cluster. */
+    if (refusal->kind == REFUSED_DUPLICATE)
+        panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", refusal->why.text);
     advise_new_volume(process);
     log_and_free_command(
         process->options.witness
