@@ -218,11 +218,13 @@ static _Noreturn void exec_node(const struct demo_node *node, char **argv, pid_t
 bool demo_start_node(struct demo *demo, unsigned i)
 {
     struct demo_node *node = &demo->nodes[i];
-    char id[32], raft[64], http[64], dir[DEMO_PATH_MAX + 16],
+    char id[32], raft[64], http[64], http_listen[64], dir[DEMO_PATH_MAX + 16],
         peers[DEMO_NODES_MAX * 24] = "--peers=", origin[64], listen[64];
     snprintf(id, sizeof id, "--id=%s", node->name);
     snprintf(raft, sizeof raft, "--raft-addr=localhost:%u", node->raft_port);
     snprintf(http, sizeof http, "--http-addr=localhost:%u", node->http_port);
+    /* Overrides HOLDFAST_HTTP_LISTEN, which the container image sets. */
+    snprintf(http_listen, sizeof http_listen, "--http-listen=localhost:%u", node->http_port);
     snprintf(dir, sizeof dir, "--data-dir=%s", demo->dir);
     for (unsigned j = 0; j < demo->n_nodes; j++) {
         size_t used = strlen(peers);
@@ -231,8 +233,9 @@ bool demo_start_node(struct demo *demo, unsigned i)
                      peers[used - 1] == '=' ? "" : ",", demo->nodes[j].raft_port);
     }
     char program[] = "holdfast", command[] = "server", witness[] = "--witness";
-    char *argv[] = { program, command, id, raft, http, dir, peers, NULL, NULL, NULL, NULL };
-    char **optional = &argv[7];
+    char *argv[] = { program, command, id,   raft, http, http_listen,
+                     dir,     peers,   NULL, NULL, NULL, NULL };
+    char **optional = &argv[8];
     if (node->witness)
         *optional++ = witness;
     if (demo->page != NULL) {
