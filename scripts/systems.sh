@@ -93,8 +93,10 @@ check_library() {
 
 # check_static FOLDER: the tests' own programs come from the shared build.
 check_static() {
-    local folder=$1
+    local folder=$1 PATH=$1/compose/bin:$PATH
     [ "$(id -u)" = 0 ] || die "the tests of the static program need root, to give it an empty root directory"
+    mkdir -p "$folder"
+    [ "$install" = no ] || fetch_once "$folder/compose" fetch_conda "$(rows conda image)"
     (cd "$top" && tests/platforms/follow_install_guide.sh static "${common_flags[@]}")
     configure_shared_build
     # The program has just been linked anew, perhaps with updated libraries, so no earlier pass counts.

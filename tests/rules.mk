@@ -45,7 +45,8 @@ TSAN_RUN = $(filter-out $(SINGLE_THREADED),$(QUICK_AND_MEDIUM_TESTS)) tests/api/
     tests/api/test_http_and_rest_over_tls.sh tests/api/test_http_threads.py tests/node/snapshot/test_compaction.py \
     tests/statemachine/model/test_model.c tests/storage/test_charged_growth.c tests/storage/test_crash_install.c \
     tests/storage/test_log_compaction.c
-STATIC_RUN = tests/platforms/test_static.py $(filter-out %/test_other_lmdb.py,$(filter $(LIBRARIES_RUN),$(CLUSTER_TESTS)))
+STATIC_RUN = tests/platforms/test_image.py tests/platforms/test_static.py \
+    $(filter-out %/test_other_lmdb.py,$(filter $(LIBRARIES_RUN),$(CLUSTER_TESTS)))
 ARM64_RUN = tests/platforms/test_mixed_cluster.py \
     $(filter-out tests/storage/test_crash%,$(filter tests/storage/% tests/wire/%,$(C_TESTS)))
 CONFORMANCE_RUN = $(call tests_in,tests/conformance/% tests/tools/etcd_import/%) $(NEED_REAL_ETCD) \

@@ -9,10 +9,9 @@ import pathlib
 import re
 import shutil
 import subprocess
-import tempfile
 import unittest
 
-from support.cluster import HANG_S, TOP, Cluster, main, wait_for
+from support.cluster import HANG_S, Cluster, main, wait_for
 
 RELEASE = pathlib.Path(os.environ["HOLDFAST_STATIC"]).parent
 
@@ -92,38 +91,6 @@ class EmptyRoot(Commands):
         self.write("etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", (self.root / "ca.crt").read_text())
         self.succeeds(*put)
         self.assertIn("certificate", run(*put, "--cacert=/other/ca.crt").stdout)
-
-
-@unittest.skipUnless(shutil.which("podman") and shutil.which("runc"), "podman or runc is not installed")
-class Image(Commands):
-    def test_the_image_of_the_containerfile_serves(self):
-        folder = self.enterContext(tempfile.TemporaryDirectory(dir="/tmp"))  # podman needs a short path
-        # crun, podman's default, refuses machines that still have cgroups of version 1.
-        podman = [
-            "podman",
-            f"--root={folder}/root",
-            f"--runroot={folder}/run",
-            "--storage-driver=vfs",
-            "--cgroup-manager=cgroupfs",
-            "--events-backend=none",
-            "--runtime=runc",
-        ]
-        start = [*podman, "run", "--rm", "--network=none", "--ulimit=nofile=1024:1024", "--ulimit=nproc=1024:1024"]
-        self.succeeds(*podman, "build", "-t", "holdfast", "-f", f"{TOP}/deploy/kubernetes/Containerfile", RELEASE)
-        self.addCleanup(run, *podman, "rm", "--force", "--ignore", "node")
-        self.succeeds(*start, "--detach", "--name=node", "holdfast")
-        self.succeeds(*podman, "exec", "node", "holdfast", "put", "greeting", "hello", "--timeout=60s")
-        self.succeeds(
-            *podman,
-            "exec",
-            "--interactive",
-            "node",
-            "holdfast",
-            "import",
-            "--partial",
-            "-",
-            input='{"key":"a","value":"b"}\n',
-        )
 
 
 if __name__ == "__main__":
