@@ -173,6 +173,7 @@ install=no
 provide() {
     case ${0##*/} in demo | bench) ;; *) exit 0 ;; esac
     build_go_programs() { :; }
+    CC=true
 }
 configure_in() { :; }
 make() { :; }
