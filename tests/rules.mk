@@ -11,20 +11,20 @@ LINT_TESTS := $(filter-out %/sources.py,$(filter tests/lint/%,$(TEST_SOURCES)))
 FOUND_TESTS := $(FUZZ_TARGETS) $(LINT_TESTS) \
     $(foreach file,$(filter %.c %.py %.sh %.bash,$(TEST_SOURCES)),$(if $(filter test_%,$(notdir $(file))),$(file)))
 
-# ---- The suites.  To run one: make check TESTS='$(QUICK_TESTS)'
+# ---- The suites.  To run one: make check TESTS='$(SAMPLE_RUN)'
 
 # The tests that the words and patterns of a class stand for.
 tests_in = $(filter $1,$(FOUND_TESTS))
 
 # Each of these needs a flag of scripts/check.  A fuzz target that is linked with libFuzzer never ends.
-NOT_IN_MAKE_CHECK = tests/conformance/% tests/kubernetes/% tests/packages/% tests/platforms/% $(VALGRIND_RUN) $(LONG_ONLY_TESTS) \
+NOT_IN_CHECK_ALL = tests/conformance/% tests/kubernetes/% tests/packages/% tests/platforms/% $(VALGRIND_RUN) $(LONG_ONLY_TESTS) \
     $(if $(FUZZ_ENGINE),$(FUZZ_TARGETS))
-IN_MAKE_CHECK = $(filter-out $(NOT_IN_MAKE_CHECK),$(FOUND_TESTS))
-C_TESTS = $(filter %.c,$(IN_MAKE_CHECK))
+IN_CHECK_ALL = $(filter-out $(NOT_IN_CHECK_ALL),$(FOUND_TESTS))
+C_TESTS = $(filter %.c,$(IN_CHECK_ALL))
 # A cluster test starts real nodes.  That is what the tests in Python and bash do, except in these folders.
-CLUSTER_TESTS = $(filter-out tests/lint/% tests/scripts/%,$(filter %.py %.bash,$(IN_MAKE_CHECK)))
+CLUSTER_TESTS = $(filter-out tests/lint/% tests/scripts/%,$(filter %.py %.bash,$(IN_CHECK_ALL)))
 # The other tests only compute.  They come last, so that they take no processor from the nodes.
-ALL_TESTS = $(CLUSTER_TESTS) $(filter-out $(CLUSTER_TESTS),$(IN_MAKE_CHECK))
+ALL_TESTS = $(CLUSTER_TESTS) $(filter-out $(CLUSTER_TESTS),$(IN_CHECK_ALL))
 QUICK_AND_MEDIUM_TESTS = $(filter-out $(SLOW_TESTS),$(ALL_TESTS))
 QUICK_TESTS = $(filter-out $(filter-out $(QUICK_CLUSTER_TESTS),$(CLUSTER_TESTS)),$(QUICK_AND_MEDIUM_TESTS))
 
@@ -61,13 +61,13 @@ SEARCH_RUN = $(call tests_that_read,search_settings.sh)
 
 TESTS = $(DEFAULT_TESTS)
 
-check-quick: all
-	$(MAKE) $(AM_MAKEFLAGS) check TESTS='$$(QUICK_TESTS)'
+check-all: all
+	$(MAKE) $(AM_MAKEFLAGS) check TESTS='$$(ALL_TESTS)'
 check-long: all
 	. $(srcdir)/tests/support/long_settings.sh && $(MAKE) $(AM_MAKEFLAGS) check TESTS='$$(LONG_RUN)'
 check-valgrind: all
 	$(MAKE) $(AM_MAKEFLAGS) check TESTS='$$(VALGRIND_RUN)'
-.PHONY: check-quick check-long check-valgrind
+.PHONY: check-all check-long check-valgrind
 
 # Prints a suite or a class, one test on each line: make -s list-QUICK_TESTS
 list-%:

@@ -11,18 +11,30 @@ TOP = Path(os.environ["top_srcdir"]).resolve()
 BUILD = Path(os.environ["top_builddir"]).resolve()
 
 
+def make(*arguments, path=os.environ["PATH"]):
+    """Runs without the settings of the make that runs this test, and does not rebuild the program."""
+    command = ["make", "-s", "--old-file=Makefile", "--old-file=all-am", *arguments]
+    return subprocess.run(command, cwd=BUILD, env={"PATH": path}, capture_output=True, text=True, check=False)
+
+
+def output_of_make(*arguments):
+    ran = make(*arguments)
+    assert ran.returncode == 0, ran.stderr
+    return ran.stdout
+
+
 def make_variable(name):
-    """The words of the variable, without the settings of the make that runs this test."""
-    return subprocess.check_output(
-        ["make", "-s", f"list-{name}"], cwd=BUILD, env={"PATH": os.environ["PATH"]}, text=True
-    ).split()
+    return output_of_make(f"list-{name}").split()
 
 
 class Makefile(unittest.TestCase):
-    def test_make_check_runs_all_tests(self):
+    def test_make_check_runs_the_quick_tests(self):
         tests = make_variable("TESTS")
         self.assertIn("tests/scripts/test_makefile.py", tests)
-        self.assertEqual(tests, make_variable("ALL_TESTS"))
+        self.assertEqual(tests, make_variable("QUICK_TESTS"))
+
+    def test_make_check_all_runs_all_tests(self):
+        self.assertEqual(output_of_make("check-all", "MAKE=echo"), "check TESTS=$(ALL_TESTS)\n")
 
     @unittest.skipUnless((TOP / ".git").exists(), "only in a checkout")
     def test_the_release_archive_has_every_file_of_the_repository(self):
