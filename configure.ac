@@ -115,7 +115,6 @@ AC_CHECK_LIB([unistring], [u8_check], [UNISTRING_LIBS=-lunistring],
 AC_SUBST([UNISTRING_LIBS])
 AC_SEARCH_LIBS([pthread_create], [pthread])
 
-have_check=no
 AM_COND_IF([SERVER], [
 PKG_CHECK_MODULES([EVENT], [libevent >= 2.1.12 libevent_pthreads libevent_openssl], [],
   [AC_MSG_ERROR([libevent 2.1.12 or newer is needed (Debian: libevent-dev)])])
@@ -140,7 +139,8 @@ AS_IF([test -n "$PROTOC_C" && $PROTOC_C --c_out=. conftest.proto >&AS_MESSAGE_LO
   [AC_MSG_RESULT([no])
    AC_MSG_ERROR([protoc-c, or protoc with the plugin protoc-gen-c, is needed (Debian: protobuf-c-compiler)])])
 rm -f conftest.proto conftest.pb-c.c conftest.pb-c.h
-PKG_CHECK_MODULES([CHECK], [check >= 0.15], [have_check=yes], [have_check=no])
+# Only the tests need Check, so it is `make check` that complains.
+PKG_CHECK_MODULES([CHECK], [check >= 0.15], [], [CHECK_LIBS=])
 
 # LMDB and libbsd's tree.h come without pkg-config files.
 AC_CHECK_LIB([lmdb], [mdb_env_create], [LMDB_LIBS=-llmdb],
@@ -178,7 +178,6 @@ or for the scripts: export HOLDFAST_CONFIGURE_FLAGS=--disable-libevent-check])])
 AC_SEARCH_LIBS([dlsym], [dl])
 AC_SEARCH_LIBS([ns_parserr], [resolv])
 ])
-AM_CONDITIONAL([HAVE_CHECK], [test "x$have_check" = xyes])
 # One list for all: --as-needed drops what a program does not use.
 AC_SUBST([LIBRARY_CFLAGS], ["$EVENT_CFLAGS $CJSON_CFLAGS $CURL_CFLAGS $XXHASH_CFLAGS $EDIT_CFLAGS $MD_CFLAGS $OPENSSL_CFLAGS $GRPC_CFLAGS $CHECK_CFLAGS"])
 AC_SUBST([LIBRARY_LIBS], ["$LMDB_LIBS $EVENT_LIBS $CJSON_LIBS $CURL_LIBS $XXHASH_LIBS $UNISTRING_LIBS $EDIT_LIBS $MD_LIBS $OPENSSL_LIBS $GRPC_LIBS"])

@@ -69,6 +69,16 @@ check-valgrind: all
 	$(MAKE) $(AM_MAKEFLAGS) check TESTS='$$(VALGRIND_RUN)'
 .PHONY: check-all check-long check-valgrind
 
+# The group `check` of scripts/packages.  The C tests alone need only Check, and Python for their launcher.
+package_if_missing = $(if $(shell command -v $1 || true),,$(or $2,$1))
+MISSING_PACKAGES = $(strip $(if $(CHECK_LIBS),,check) $(call package_if_missing,python3) $(if $(filter-out %.c,$(TESTS)), \
+    $(foreach program,curl jq mandoc openssl,$(call package_if_missing,$(program))) $(call package_if_missing,mdb_stat,lmdb-utils)))
+check-am: test-packages
+test-packages:
+	@$(if $(and $(TESTS),$(MISSING_PACKAGES)),$(error the tests need more packages (Debian: $(MISSING_PACKAGES)). \
+	    Install them, and run configure again))
+.PHONY: test-packages
+
 # Prints a suite or a class, one test on each line: make -s list-QUICK_TESTS
 list-%:
 	@printf '%s\n' $($*)

@@ -3,7 +3,10 @@
 checkout, so it would not notice if `make check` or `make dist` left something out."""
 
 import os
+import re
+import shutil
 import subprocess
+import tempfile
 import unittest
 from pathlib import Path
 
@@ -35,6 +38,22 @@ class Makefile(unittest.TestCase):
 
     def test_make_check_all_runs_all_tests(self):
         self.assertEqual(output_of_make("check-all", "MAKE=echo"), "check TESTS=$(ALL_TESTS)\n")
+
+    def test_make_check_names_the_missing_packages(self):
+        path = self.enterContext(tempfile.TemporaryDirectory())
+        for program in "bash", "find", "grep", "make", "sed", "sh", "true":
+            Path(path, program).symlink_to(shutil.which(program))
+
+        def missing(*arguments):
+            ran = make("check", "MAKE=true", *arguments, path=path)
+            named = re.search(r"\(Debian: (.*)\)", ran.stderr)
+            self.assertEqual(ran.returncode != 0, bool(named), ran.stderr)
+            return sorted(named[1].split()) if named else []
+
+        group = re.search(r"(?m)^check +install +(.*)", (TOP / "scripts/packages").read_text())[1]
+        self.assertEqual(missing("CHECK_LIBS="), sorted(group.split(", ")))
+        self.assertEqual(missing("TESTS=tests/wire/test_frame.c"), ["python3"])
+        self.assertEqual(missing("CHECK_LIBS=", "TESTS="), [], "as with --disable-server")
 
     @unittest.skipUnless((TOP / ".git").exists(), "only in a checkout")
     def test_the_release_archive_has_every_file_of_the_repository(self):
