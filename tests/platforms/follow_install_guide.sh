@@ -46,6 +46,15 @@ follow() {
     done
 }
 
+# The files that `git status` would show if none were tracked.  The tree may be no checkout, and the machine may lack git.
+unignored_files() {
+    command -v git >/dev/null || return 0
+    git init --quiet --bare "$root/git"
+    git --git-dir="$root/git" -C "$sources" --work-tree=. ls-files --others --exclude-from="$tests/../.gitignore"
+}
+
+sources=$PWD
+unignored_files >"$root/before"
 case $way in
 deb)
     follow "docs/operations/install.md" "Build a Debian package"
@@ -63,3 +72,4 @@ make)
     ;;
 *) fail "the first argument must be deb, static or make" ;;
 esac
+unignored_files | diff "$root/before" - || fail "the build has left these files, which are not in .gitignore"
