@@ -59,15 +59,14 @@ if SERVER
 dist_man_MANS += man/holdfast.1 man/holdfast-api.7 man/holdfast-metrics.7 man/holdfast-server.8 man/holdfast.conf.5
 dist_bashcompletion_DATA = completion/holdfast
 endif
-# With their folders, so that the links between the pages work.
-nobase_dist_doc_DATA = README.md HACKING.md NEWS \
-	$(wildcard $(srcdir)/docs/*.md $(srcdir)/docs/*.png $(srcdir)/docs/*/*.md $(srcdir)/docs/*/*.png)
-EXTRA_DIST += mkdocs.yml scripts/manual scripts/site
-exampledir = $(docdir)/examples
-dist_example_DATA = examples/holdfast-example.c
-pythonexampledir = $(exampledir)/python
-dist_pythonexample_DATA = examples/python/configuration.py examples/python/jobs.py \
-	examples/python/read_backup.py examples/python/registry.py examples/python/semaphore.py
+# The pages are installed with their folders, and with each file that they link to, so that the links work.
+MANUAL_PAGES = $(wildcard $(addprefix $(srcdir)/,README.md HACKING.md docs/*.md docs/*/*.md clients/*/README.md))
+PICTURES_AND_EXAMPLES = $(wildcard $(addprefix $(srcdir)/,docs/*.png docs/*/*.png examples/*.c examples/python/*.py))
+MANUAL_LINK = \]\([-_./[:alnum:]]+
+LINKED_FILES = $(shell grep -ohE '$(MANUAL_LINK)' $(MANUAL_PAGES) | sed 's,^..[./]*,$(srcdir)/,' | \
+	while read -r file; do test ! -f $$file || echo $$file; done)
+nobase_dist_doc_DATA = $(sort $(MANUAL_PAGES) $(PICTURES_AND_EXAMPLES) $(LINKED_FILES))
+EXTRA_DIST += NEWS mkdocs.yml scripts/manual scripts/site
 EXTRA_DIST += clients/python/README.md clients/python/pyproject.toml \
 	clients/python/holdfast/py.typed $(wildcard $(srcdir)/clients/python/holdfast/*.py)
 EXTRA_DIST += clients/javascript/README.md clients/javascript/package.json clients/javascript/tsconfig.json \

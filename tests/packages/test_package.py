@@ -174,7 +174,8 @@ class Package(MachineTest):
             "cc /usr/share/doc/holdfast-doc/examples/holdfast-example.c $(pkg-config --cflags --libs libholdfast)\n"
             "./a.out localhost:8001"
         )
-        self.assertEqual(self.machine.paste("find /usr/share/doc/holdfast-doc -name '*.md.gz'"), "", "links need them")
+        compressed = self.machine.paste("find /usr/share/doc/holdfast-doc -name '*.gz' ! -name 'changelog*'")
+        self.assertEqual(compressed, "", "the links name the uncompressed files")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The standard targets of the Makefile cover everything.  scripts/check names its tests itself, and builds from a
-checkout, so it would not notice if `make check` or `make dist` left something out."""
+checkout, so it would not notice if `make check`, `make install` or `make dist` left something out."""
 
 import os
 import re
@@ -54,6 +54,17 @@ class Makefile(unittest.TestCase):
         self.assertEqual(missing("CHECK_LIBS="), sorted(group.split(", ")))
         self.assertEqual(missing("TESTS=tests/wire/test_frame.c"), ["python3"])
         self.assertEqual(missing("CHECK_LIBS=", "TESTS="), [], "as with --disable-server")
+
+    def test_the_links_of_the_installed_manual_lead_to_installed_files(self):
+        root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        output_of_make("install-data", f"DESTDIR={root}", "docdir=/manual")
+        links = [
+            (page, target)
+            for page in root.glob("manual/**/*.md")
+            for target in re.findall(r"\]\((?!\w+:)([^)#]+)", page.read_text())
+        ]
+        self.assertIn((root / "manual/README.md", "docs/index.md"), links)
+        self.assertEqual([f"{page}: {target}" for page, target in links if not (page.parent / target).exists()], [])
 
     @unittest.skipUnless((TOP / ".git").exists(), "only in a checkout")
     def test_the_release_archive_has_every_file_of_the_repository(self):
