@@ -54,7 +54,7 @@ void admission_set_limits(struct admission *admission, const struct admission_co
 bool admission_requires_auth(const struct admission *admission);
 
 /* Extracts a request's credential into *out.  `authorization` is the value of the Authorization
- * header, or NULL.  `certificate` is the common name of a verified client certificate, or NULL, and
+ * header, or NULL.  `certificate` is the name in a verified client certificate, or NULL, and
  * is used only if there is no header.
  *
  * If there is a header, it must hold a token from --root-token-file, or something that looks like a

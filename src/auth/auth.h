@@ -29,7 +29,7 @@ enum credential_kind {
      * `digest` is the SHA-256 of its secret.  If `name` is not empty, the stored token must have
      * that name. */
     CREDENTIAL_TOKEN,
-    /* The request came with a verified client certificate, whose common name is in `name`. */
+    /* The request came with a verified client certificate, whose name is in `name`. */
     CREDENTIAL_CERTIFICATE,
     /* The request comes from this node or another member, not a client, and may do everything. */
     CREDENTIAL_NODE,

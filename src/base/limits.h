@@ -115,7 +115,7 @@ enum {
 
     /* ---- roles, tokens and logins */
 
-    /* The length of the name of a token or a role, and of a client certificate's common name. */
+    /* The length of the name of a token or a role, and of the name in a client certificate. */
     IDENTITY_NAME_MAX = 128,
     ROLES_MAX = 4096,
     ROLE_PERMISSIONS_MAX = 64, /* The number of permissions in one role. */

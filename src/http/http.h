@@ -192,8 +192,8 @@ bool http_request_is_secure(const struct http_request *request);
 /* Returns a small number that is the same for all requests on one HTTP/2 connection, and differs
  * between open connections.  Returns 0 for HTTP/1, or if the connection has ended. */
 uint32_t http_request_shared_connection(const struct http_request *request);
-/* Returns the common name in the client's verified certificate.  Returns NULL if the client has no
- * such certificate, or if the connection has ended. */
+/* Returns the name in the client's verified certificate (tls_client_name).  Returns NULL if there
+ * is none, or if the connection has ended. */
 const char *http_request_certificate(const struct http_request *request);
 /* Returns true if the client's certificate is valid for `host`.  Connections without TLS, and TLS
  * connections that use the cluster's pre-shared key, have no certificate and always pass.  Returns

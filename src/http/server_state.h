@@ -65,9 +65,8 @@ struct connection {
      * tls_generation() returns another value, the server has reloaded its TLS files, and must check
      * the client again. */
     unsigned tls_generation;
-    /* Caches the common name of the client's certificate.  It is empty until a handler asks for
-     * it. */
-    char common_name[IDENTITY_NAME_MAX + 1];
+    /* Caches the name in the client's certificate.  It is empty until a handler asks for it. */
+    char client_name[IDENTITY_NAME_MAX + 1];
 
     /* True if the connection is a stranger.  Its socket is then read only when the queue
      * `server->strangers` gives it a turn (stranger_queue.h). */

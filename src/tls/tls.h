@@ -109,10 +109,10 @@ bool tls_is_accepted(struct tls *tls, struct bufferevent *bev);
 /* Returns true if the other side's certificate was valid at the handshake, but has expired
  * since. */
 bool tls_has_expired(struct bufferevent *bev);
-/* Copies the common name of the other side's verified certificate to `out`.  Returns false if there
- * is no such certificate, if it does not have exactly one common name, or if the name is longer
- * than IDENTITY_NAME_MAX. */
-bool tls_common_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1]);
+/* Copies the name in the client's verified certificate to `out`: its common name or, if it has
+ * none, its URI, as SPIFFE uses it.  Returns false if there is no such certificate, if that name is
+ * missing or ambiguous, or if it is longer than IDENTITY_NAME_MAX. */
+bool tls_client_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1]);
 /* Returns true if the other side's verified certificate is valid for `host`.  Always returns true
  * if the connection has no certificates: it is plain, or uses a cluster key. */
 bool tls_matches_host(struct bufferevent *bev, const char *host);

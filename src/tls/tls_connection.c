@@ -172,18 +172,40 @@ bool tls_has_expired(struct bufferevent *bev)
            X509_cmp_current_time(X509_get0_notAfter(certificate)) < 0;
 }
 
-bool tls_common_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1])
+/* Returns NULL if `names` has no URI, or several. */
+static const ASN1_STRING *only_uri(const GENERAL_NAMES *names)
+{
+    const ASN1_STRING *uri = NULL;
+    for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
+        const GENERAL_NAME *name = sk_GENERAL_NAME_value(names, i);
+        if (name->type == GEN_URI && uri != NULL)
+            return NULL;
+        if (name->type == GEN_URI)
+            uri = name->d.uniformResourceIdentifier;
+    }
+    return uri;
+}
+
+bool tls_client_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1])
 {
     const X509 *certificate = certificate_of(bev);
-    const X509_NAME *subject = certificate != NULL ? X509_get_subject_name(certificate) : NULL;
-    int slot = subject != NULL ? X509_NAME_get_index_by_NID(subject, NID_commonName, -1) : -1;
-    /* A certificate with several common names is ambiguous, so we use none of them. */
-    if (slot < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, slot) >= 0)
+    if (certificate == NULL)
         return false;
+    const X509_NAME *subject = X509_get_subject_name(certificate);
+    int slot = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+    /* A certificate with several common names is ambiguous, so we use none of them. */
+    if (slot >= 0 && X509_NAME_get_index_by_NID(subject, NID_commonName, slot) >= 0)
+        return false;
+    GENERAL_NAMES *names =
+        slot < 0 ? X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL) : NULL;
+    const ASN1_STRING *name =
+        slot < 0 ? only_uri(names) : X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, slot));
     unsigned char *text = NULL;
-    int size =
-        ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, slot)));
+    int size = name != NULL ? ASN1_STRING_to_UTF8(&text, name) : 0;
+    GENERAL_NAMES_free(names);
     bool good = size > 0 && size <= IDENTITY_NAME_MAX && memchr(text, '\0', (size_t)size) == NULL;
+    /* Text without a scheme is no URI, and could name a user such as root. */
+    good = good && (slot >= 0 || memchr(text, ':', (size_t)size) != NULL);
     if (good) {
         memcpy(out, text, (size_t)size);
         out[size] = '\0';

@@ -108,10 +108,10 @@ const char *http_request_certificate(const struct http_request *request)
     struct connection *connection = request->connection;
     if (connection == NULL || !connection->secure)
         return NULL;
-    if (connection->common_name[0] == '\0' &&
-        !tls_common_name(connection->bev, connection->common_name))
+    if (connection->client_name[0] == '\0' &&
+        !tls_client_name(connection->bev, connection->client_name))
         return NULL;
-    return connection->common_name;
+    return connection->client_name;
 }
 
 bool http_request_matches_host(const struct http_request *request, const char *host)
