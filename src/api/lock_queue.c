@@ -223,8 +223,6 @@ void lock_queue_clean_up(struct call *call, struct blob *command)
     call_submit_op(cleanup, call_end);
 }
 
-/* Returns true if the waiter knows of at least `limit` keys that are ahead of its own key in the
- * lock's queue. */
 static bool knows_keys_ahead(const struct lock_waiter *waiter)
 {
     return waiter->limit > 1 ? waiter->n_ahead >= waiter->limit : waiter->predecessor != NULL;

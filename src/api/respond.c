@@ -204,8 +204,6 @@ static void add_call_headers(const struct call *call, int status, struct reply_h
                    digits_of(call->retry_after_s > 0 ? call->retry_after_s : 1, h->retry_after));
 }
 
-/* Sends ERR_OVERLOADED in place of a response that does not fit into the memory limit for responses
- * in flight. */
 static void fail_memory_limit(struct call *call)
 {
     struct problem problem;

@@ -167,8 +167,6 @@ bool auth_allows_from(const struct auth_rights *rights, enum auth_access access,
     return span != NULL;
 }
 
-/* Returns the first range in `spans` that contains a key at or after `lower`, or NULL if there is
- * no such range. */
 static const struct auth_span *first_span_from(const struct auth_spans *spans, struct slice lower)
 {
     size_t n = count_spans_up_to(spans, lower);

@@ -159,7 +159,6 @@ static bool wait_until_drained(uint64_t timeout_us)
     return queue.running && job_queue_wait(&queue.lines, QUEUE_DRAINED, timeout_us, NULL) != 0;
 }
 
-/* Waits briefly for the queued lines to be written. */
 static void wait_briefly(void)
 {
     uint64_t now_us = clock_monotonic_us();

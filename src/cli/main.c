@@ -107,7 +107,6 @@ static const struct subcommand *find_command(const char *name)
     return NULL;
 }
 
-/* Runs the command that argv[0] names, and returns its exit status. */
 static int run(int argc, char **argv)
 {
     const struct client_command *client = client_command_find(client_commands, argv[0]);

@@ -344,7 +344,6 @@ static CURLcode perform(const char *node, struct sending *sending)
     return code;
 }
 
-/* Returns the timeout to ask of the node. */
 static uint32_t node_timeout_ms(uint32_t timeout_ms)
 {
     uint64_t usual_margin_ms = timeout_ms / 10;

@@ -219,8 +219,6 @@ static void lease_free(struct holdfast_lease *lease)
     free(lease);
 }
 
-/* In the child of a fork, frees the child's copy of the lease without revoking it, and returns
- * HOLDFAST_FORKED. */
 static struct holdfast_result *leave_to_parent(struct holdfast_lease *lease)
 {
     lease_free(lease);

@@ -106,7 +106,6 @@ void link_fini(struct link *link)
     frame_queue_fini(&link->queue);
 }
 
-/* Changes the link's state, and sets its timer to fire after `ms`. */
 static void enter(struct link *link, enum link_state state, uint32_t ms)
 {
     struct timeval delay = { ms / 1000, ms % 1000 * 1000 };
@@ -427,8 +426,6 @@ static const char *const steps[] = { [HTTP_CLIENT_RESOLVE] = "resolve",
                                      [HTTP_CLIENT_UNTRUSTED] = "tls",
                                      [HTTP_CLIENT_RESPONSE] = "response" };
 
-/* Returns true if a failed TLS handshake should be repeated with another key, and advances *key to
- * that key. */
 bool link_next_key(const struct link *link, const struct http_client_response *response,
                    unsigned *key)
 {

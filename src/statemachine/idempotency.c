@@ -142,7 +142,6 @@ static struct idempotency_row row_of(const struct saved_result *saved_result)
     return row;
 }
 
-/* Returns true if `result` counts against the memory budget for large results. */
 static bool is_large(const struct command_result *result)
 {
     size_t bytes = 0;

@@ -31,7 +31,6 @@ static const struct usage usage = {
     .arguments_max = 1,
 };
 
-/* Writes one line of a key file to `out`: the prefix, a random key in base64, and a newline. */
 static void make_key(char out[KEY_LINE_MAX])
 {
     unsigned char key[KEY_BYTES];

@@ -17,7 +17,6 @@ enum { SILENCE_MS = 500 };
 
 /* ---- Who has answered */
 
-/* Returns true if both responses have the text `name`, with different values. */
 static bool differs(const struct holdfast_result *a, const struct holdfast_result *b,
                     const char *name)
 {

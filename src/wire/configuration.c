@@ -56,7 +56,6 @@ static bool member_valid(const struct configuration *configuration, uint32_t i)
         return false;
     if (member->leaving && member->voter)
         return false;
-    /* Only a learner may have `stays` or `replaces`. */
     if (!learner && (configuration->stays[i] || configuration->replaces[i] != 0))
         return false;
     if (configuration->replaces[i] == member->id)

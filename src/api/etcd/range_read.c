@@ -234,8 +234,6 @@ static bool take_page(struct call *call, struct list_result *out)
 
 /* ---- Responses in key order */
 
-/* Fills range->page with those items of `found` that pass the request's filters, up to the number
- * that the response still needs. */
 static void select_items(struct range_read *range, struct list_result *found)
 {
     uint64_t needed = range->n - range->n_sent;

@@ -39,7 +39,6 @@ struct fault {
     const char *code, *why;
 };
 
-/* Returns true if `obstacle` makes /health fail. */
 static bool fails_health(const struct call *call, const struct obstacle *obstacle)
 {
     /* A node that is configured never to serve clients, such as a witness, is not faulty. */

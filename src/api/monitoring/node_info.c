@@ -257,7 +257,6 @@ static void write_links(struct json *out, const struct node_cluster *cluster)
                   cluster->other.raft_addr);
 }
 
-/* Lists the "survivors" that this node knows of. */
 static void write_survivors(struct json *out, const struct node_cluster *cluster)
 {
     if (cluster->n_survivors == 0)

@@ -127,7 +127,6 @@ static void write_node(struct json *out, const struct collected *collected)
     json_close(out, '}');
 }
 
-/* Writes the CPU time of the node's main loop and of the HTTP threads. */
 static void write_threads(struct json *out, const struct api *api,
                           const struct collected *collected)
 {

@@ -105,7 +105,6 @@ static bool read_member(const cJSON *node, enum json_type type, const char *wher
     return true;
 }
 
-/* Returns the index of the spec with this name, or `n` if there is none. */
 static size_t find_spec(const struct json_member_spec *specs, size_t n, const char *name)
 {
     size_t i = 0;

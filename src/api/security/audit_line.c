@@ -266,7 +266,6 @@ static void write_permissions(struct audit_line *line, struct auth_role *role)
     json_close(&line->json, ']');
 }
 
-/* If the command stores a role or a token, logs the role's permissions or the token's roles. */
 static void write_grants(struct audit_line *line, const struct command *command)
 {
     struct auth_role role;

@@ -225,7 +225,6 @@ static bool may_be_anonymous(const struct call *call)
     return is_etcd_call(call) || http_request_header(call->http, "Authorization") == NULL;
 }
 
-/* Marks the call as anonymous and returns true, if may_be_anonymous allows it. */
 static bool admit_anonymous(struct call *call)
 {
     if (!may_be_anonymous(call))

@@ -347,7 +347,6 @@ static void print_wrapped(FILE *out, const char *text, size_t indent)
     fputc('\n', out);
 }
 
-/* Prints the help of one flag.  `width` is the width of the column of flag names. */
 static void print_flag(FILE *out, const struct flag *flag, size_t width)
 {
     char name[HELP_FLAG_MAX], help[HELP_TEXT_MAX];

@@ -183,7 +183,6 @@ static int promote(struct session *session, const char *member)
     return show_change(session, client_request(session, "POST", path, NULL), done);
 }
 
-/* Removes `member`, which the output calls `name`. */
 static int remove_member(struct session *session, const char *member, const char *name)
 {
     char path[PATH_TEXT_MAX], done[320];

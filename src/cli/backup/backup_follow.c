@@ -153,7 +153,6 @@ static const char *why_checkpoint(struct backup_loop *loop)
     return backup_follow_why_checkpoint(&base->facts);
 }
 
-/* Makes the checkpoint at `index` the base, and writes its path to `path`. */
 static void set_base(struct backup_loop *loop, raft_index index, char path[SUMS_PATH_MAX])
 {
     const struct segment *head = &loop->writer.head;

@@ -180,8 +180,6 @@ static bool is_better(struct rank a, struct rank b)
     return false;
 }
 
-/* Returns true if a leadership transfer has timed out in this term, and `member` has not answered
- * since then. */
 static bool is_silent_since_failed_transfer(const struct node *node,
                                             const struct raft_progress *member)
 {

@@ -102,7 +102,6 @@ enum health health_of_majority(const struct node *node, const struct raft_member
     return HEALTH_DOWN;
 }
 
-/* Returns true if this node or another member has heard from `peer` at or after `since_ms`. */
 static bool was_heard_since(const struct node *node, const struct peer *peer, uint64_t since_ms)
 {
     for (const struct peer *other = node->peers; other < node->peers + node->n_peers; other++) {

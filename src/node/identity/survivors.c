@@ -143,7 +143,6 @@ static bool has_heard_member_at(const struct node *node, const char *raft_addr, 
     return false;
 }
 
-/* Returns true if `report` has expired, or if the other cluster that it describes is gone. */
 static bool is_obsolete(const struct node *node, const struct survivor_report *report)
 {
     const struct survivor *survivor = &report->survivor;

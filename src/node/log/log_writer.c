@@ -94,7 +94,6 @@ static void tail_push(struct tail *tail, raft_index index, struct slice record, 
     tail->bytes += record.size;
 }
 
-/* Removes the entries from the index `first` on. */
 static void tail_truncate(struct tail *tail, raft_index first)
 {
     while (tail->n > 0 && tail->first + tail->n > first)

@@ -91,9 +91,7 @@ static enum err check_health_of_majority(const struct node *node, struct plan *p
 }
 
 /* A member with a broken disk may still answer heartbeats, but cannot acknowledge the no-op,
- * because that takes a disk write.
- *
- * One test is enough: does nothing if the log has a no-op at `test_index` or later. */
+ * because that takes a disk write. */
 void plan_append_noop(struct node *node, raft_index test_index)
 {
     static const enum raft_kind noop = RAFT_NOOP;
@@ -107,7 +105,6 @@ void plan_append_noop(struct node *node, raft_index test_index)
                     NULL);
 }
 
-/* Returns OK if a majority of the voters can store writes, both now and after the change `plan`. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index test_index)
 {
     const struct configuration *current = configs_current(node);
@@ -144,8 +141,6 @@ bool plan_is_promotable(const struct node *node, raft_id id)
     return peers_find(node, id)->report.space.charge_limit >= charged;
 }
 
-/* Returns true if member `i` of the current configuration is a learner that the leader should now
- * promote to voter. */
 bool plan_is_due_for_promotion(const struct node *node, uint32_t i)
 {
     const struct configuration *current = configs_current(node);

@@ -134,7 +134,6 @@ void peers_greet(struct node *node, raft_id to)
     peers_send(node, to, LANE_CONTROL, &(struct frame){ .type = FRAME_INFO, .request = 0 });
 }
 
-/* Sends the peers an empty message, so that they check this node's identity. */
 void peers_greet_all(struct node *node)
 {
     /* In a cluster that `holdfast recover` has created, greet only members.  Any other peer may be

@@ -160,9 +160,6 @@ const struct space_sample *space_sample_now(struct node *node)
     return sample;
 }
 
-/* Measures the disk space again, unless the last measurement found that the file system had refused
- * to let the state's LMDB file grow.  A new measurement would then prove nothing: a file system can
- * report free space and still refuse to allocate it, for example under a quota. */
 void space_refresh(struct node *node)
 {
     if (!node->space->sample.state.space.was_refused)

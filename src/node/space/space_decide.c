@@ -38,7 +38,6 @@ static uint64_t successor_free_bytes(const struct leader_facts *leader, uint64_t
     return needed_bytes + SUCCESSOR_EXTRA_GRANULES * leader->granule_bytes;
 }
 
-/* Returns true if the write's entry fits into a log with `space->entry_bytes` of free space. */
 static bool fits_log(const struct leader_facts *leader, const struct write_facts *write,
                      const struct space_report *space)
 {
@@ -173,8 +172,6 @@ bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter)
 
 /* ---- the history */
 
-/* Recomputes `need.free_bytes` from the voters' latest disk space, and returns the updated
- * `need`. */
 struct compaction_need space_decide_need(const struct leader_facts *leader,
                                          struct compaction_need need, uint64_t compacted)
 {

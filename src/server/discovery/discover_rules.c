@@ -91,8 +91,6 @@ static bool is_committed_to(const struct whois_reply *reply, const struct addres
     return reply->kind == WHOIS_WAITING || reply->cluster == cluster_id_of(ids, set->n);
 }
 
-/* Returns this round's reply from the node whose --raft-addr is `raft_addr`, or NULL if that node
- * has not answered. */
 static const struct whois_reply *reply_of(const struct round *round, const char *raft_addr)
 {
     for (uint32_t i = 0; i < round->n; i++)

@@ -99,7 +99,6 @@ static bool is_silent(const struct node *node, raft_id id)
     return false;
 }
 
-/* Returns true if `contact` is the address of a member that this node has heard from recently. */
 static bool is_live_member_address(const struct node *node, const char *contact)
 {
     struct node_member members[MEMBERS_MAX];

@@ -940,7 +940,6 @@ static void start_inherited_countdowns(struct statemachine *sm, uint64_t *work)
     }
 }
 
-/* Removes the placeholder leases that have no keys left. */
 static void remove_empty_placeholders(struct statemachine *sm, uint64_t *work)
 {
     /* Limit the removals, so that this log entry is quick to apply.  Later entries do the rest. */

@@ -57,7 +57,6 @@ bool list_query_is_plain_count(const struct list_query *query)
            query->reader == NULL && !query->changed_only;
 }
 
-/* Returns a query that counts the keys from `lower` up to `upper`. */
 static struct list_query count_query(struct slice lower, struct slice upper)
 {
     struct list_query query = { .start = lower, .end = upper, .count_only = true };

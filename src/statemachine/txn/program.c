@@ -292,7 +292,6 @@ static enum write_cost needed_cost_class(const struct program_state *program)
                                                                  : program->cost;
 }
 
-/* Returns the index of the failed operation, for command_result.failed_op. */
 static uint32_t failed_op_of(const struct program_state *program, const struct command *command)
 {
     if (program->outcome.err != ERR_NOT_READY)

@@ -335,7 +335,6 @@ static enum err check_cluster(const struct plan *plan, struct error_text *why)
 
 /* ---- Writing the new log */
 
-/* Returns the id of the cluster that this recovery replaces. */
 static uint64_t old_cluster(const struct identity *old)
 {
     /* A recovery leaves `raft_addr` empty until the node first starts.  If the node has not started

@@ -286,8 +286,6 @@ static struct lmdb_txn try_commit(struct committer *committer, enum attempt atte
     return txn;
 }
 
-/* Returns how many of the pages in `committer->unlisted` the next commit should record in LMDB's
- * free list. */
 static size_t pages_to_list(const struct committer *committer)
 {
     size_t ids_per_page = lmdb_page_bytes(committer->env) / sizeof(size_t);

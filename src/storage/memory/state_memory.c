@@ -82,7 +82,6 @@ static enum err install_row(void *disk, const struct stream_row *row)
     return OK;
 }
 
-/* Makes the incoming snapshot the disk's state, and moves the previous tables to `old`. */
 static void replace_tables(struct memory_disk *disk, struct memory_table old[STATE_TABLES])
 {
     memcpy(old, disk->tables, sizeof disk->tables);

@@ -62,8 +62,6 @@ static bool parse_install(const char *text, raft_index *index)
     return text[size] != '\0' && text_read_number(slice_of(text, size), index);
 }
 
-/* Reads two values from the state in the folder `<path>/<name>`: its applied index and its
- * incarnation. */
 static enum err read_state(const char *path, const char *name, raft_index *applied,
                            char incarnation[META_TEXT_MAX], struct error_text *why)
 {

@@ -38,7 +38,6 @@ static const struct flag extra_flags[] = {
     { .name = NULL },
 };
 
-/* Returns the flag in `extra_flags` that the argument `word` names, or NULL. */
 static const struct flag *find_extra_flag(unsigned groups, const char *word, const char **value)
 {
     const struct flag *flag = word[0] == '-' ? flags_find(extra_flags, groups, word, value) : NULL;

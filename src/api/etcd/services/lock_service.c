@@ -144,7 +144,6 @@ void etcd_lock(struct call *call)
 
 /* ---- Unlock, Proclaim and Resign */
 
-/* Returns false, and ends the call, if the key is empty or the key or value is too large. */
 static bool check_key(struct call *call, ProtobufCBinaryData key, size_t value_size)
 {
     bool valid = key.len > 0 && key.len <= KEY_SIZE_MAX && value_size <= VALUE_SIZE_MAX;

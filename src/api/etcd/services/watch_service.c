@@ -209,8 +209,6 @@ static bool next_event(const struct event_format *format, struct change_page *ch
     return false;
 }
 
-/* Returns the revision of the first change that passes the watcher's filters, or UINT64_MAX if none
- * does. */
 static uint64_t events_first_revision(const struct event_format *format,
                                       struct change_page *changes)
 {

@@ -373,7 +373,6 @@ static bool is_for_this_cluster(const struct call *call, const struct json_value
                        "this address belongs to another cluster, %016" PRIx64, own);
 }
 
-/* Returns the raft address of the node that sent this join request. */
 static const char *sender_raft_addr(const struct call *call, const struct member_change *change)
 {
     const char *own_addr = call->worker->api->identity.raft_addr;
@@ -386,8 +385,6 @@ static const char *sender_raft_addr(const struct call *call, const struct member
     return is_from_self ? own_addr : change->raft_addr;
 }
 
-/* Returns false, with the error in `problem`, if a node has sent this join request with a TLS
- * certificate that does not name that node's host. */
 static bool certificate_matches(const struct call *call, const struct member_change *change,
                                 struct problem *problem)
 {

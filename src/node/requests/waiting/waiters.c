@@ -252,7 +252,6 @@ static struct wait_queue *queue_for(struct node *node, struct wait_condition con
     return existing;
 }
 
-/* Returns a queue whose condition has this checksum, or NULL. */
 static struct wait_queue *find_queue(struct waiters *all, uint64_t sum)
 {
     struct wait_queue *queue = RB_ROOT(&all->queues);

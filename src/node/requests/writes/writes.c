@@ -683,7 +683,6 @@ static void propose_again(struct node *node, struct op *op, const struct command
         retry(node, op);
 }
 
-/* Completes a write with the result that this node's own state machine has computed. */
 static void complete_applied(struct node *node, struct op *op, const struct command_result *result)
 {
     /* If this node's data has diverged, the other members may have got a different result for this

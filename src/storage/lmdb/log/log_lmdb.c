@@ -231,8 +231,6 @@ static void move_base(struct log_lmdb *log, struct lmdb_txn *txn, const struct l
     crash_point("log: head erased");
 }
 
-/* Replaces the log's entries from job->first on by those of the job, and adds their size to
- * *bytes. */
 static void write_entries(struct log_lmdb *log, struct lmdb_txn *txn, const struct log_job *job,
                           uint64_t *bytes)
 {

@@ -87,7 +87,6 @@ static void publish_ballast(struct copy_on_write *blocks, MDB_env *env)
     blocks->spare_bytes = MIN(ballast_bytes(lmdb_path(env)), blocks->target_bytes);
 }
 
-/* Shrinks the ballast in increments of `increment_bytes`, until its size is at most `bytes`. */
 static void shrink_ballast(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes)
 {
     blocks->unsynced_bytes += ballast_shrink(lmdb_path(env), bytes, blocks->increment_bytes);
@@ -134,8 +133,6 @@ static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
     return code;
 }
 
-/* Shrinks or grows the ballast to `blocks->target_bytes`, rounded up to a multiple of
- * `increment_bytes`. */
 static void resize_ballast(struct copy_on_write *blocks, MDB_env *env)
 {
     blocks->target_bytes = MAX(blocks->target_bytes, blocks->min_bytes);

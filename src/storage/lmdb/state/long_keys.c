@@ -206,8 +206,6 @@ static void write_parts(struct lmdb_txn *txn, const MDB_dbi *dbis,
                 sizeof header + change->key.size + change->value.size + sum_size, id);
 }
 
-/* If `value` is the id of a large value, this function deletes the large value, copies the id to
- * `id`, and returns true. */
 static bool delete_parts(struct lmdb_txn *txn, const MDB_dbi *dbis, struct slice value,
                          unsigned char id[PARTS_ID_SIZE])
 {
@@ -386,7 +384,6 @@ static void move(struct table_cursor *cursor, struct position *at, MDB_cursor_op
     at->code = mdb_cursor_get(lmdb_cursor(cursor), &at->key, &at->value, op);
 }
 
-/* Moves to the first LMDB key >= `row`, or with `backward` to the last LMDB key <= `row`. */
 static void move_to(struct table_cursor *cursor, struct position *at, struct slice row,
                     bool backward)
 {
@@ -491,7 +488,6 @@ static int open_leaf(struct table_cursor *cursor)
     return 0;
 }
 
-/* Returns true if the row at `at` is a link. */
 static bool is_on_link(const struct table_cursor *cursor, const struct position *at)
 {
     /* Below the tree's top level, a row's LMDB key begins with the id of its parent row. */

@@ -283,7 +283,6 @@ static bool seen_already(const struct observed_cluster *cluster, const char *id)
     return false;
 }
 
-/* Returns true if the leader hears from the member that advertises `address`. */
 static bool is_member_alive(const struct observed_cluster *cluster, const char *address)
 {
     for (uint32_t i = 0; i < cluster->n_members; i++)
@@ -345,7 +344,6 @@ static struct holdfast_result *query_members(struct holdfast *db, const char *no
     return result;
 }
 
-/* Visits the addresses that have no visit yet, and adds their nodes to *out. */
 static void add_nodes(struct visits *visits, const struct holdfast_result *info,
                       struct observed_cluster *out)
 {
@@ -442,8 +440,6 @@ static uint64_t leader_term(const struct observed_cluster *cluster)
     return term;
 }
 
-/* Returns true if doctor should query the nodes again, because `cluster` may show a transient
- * state. */
 bool doctor_needs_another_sample(const struct observed_cluster *cluster,
                                  struct doctor_sampling *sampling)
 {

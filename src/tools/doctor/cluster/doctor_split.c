@@ -14,8 +14,6 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Returns the first node that belongs to cluster `id` and can serve clients, or NULL if there is
- * none. */
 static const struct observed_node *find_serving(const struct observed_cluster *all, const char *id)
 {
     for (uint32_t i = 0; i < all->n_nodes; i++) {
