@@ -1,4 +1,4 @@
-/* greeting.c - formats and parses the headers of a greeting and of its response. */
+/* greeting.c - parses the response to a greeting. */
 #include <peer/greeting.h>
 
 #include <base/blob.h>
@@ -9,17 +9,7 @@
 #include <peer/refusal.h>
 #include <wire/frame/envelope.h>
 
-#include <stdio.h>
 #include <string.h>
-
-void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
-                            char out[GREETING_HEADERS_MAX])
-{
-    snprintf(out, GREETING_HEADERS_MAX,
-             "Content-Type: application/octet-stream\r\n%s" RAFT_ADDR_HEADER
-             ": %s\r\n" PROCESS_HEADER ": %s\r\n",
-             extra, endpoint->raft_addr, endpoint->process);
-}
 
 /* A node that accepts the greeting sends its envelope, and otherwise an error. */
 bool greeting_is_answered_by_node(const struct http_client_response *response)
@@ -29,11 +19,10 @@ bool greeting_is_answered_by_node(const struct http_client_response *response)
     return response->status <= 200 ? envelope_has_magic(body) : refusal_decode(body, &refusal);
 }
 
-/* Returns the value of the response header `name`, or an empty slice if there is no such header. */
-static struct slice header_of(const struct http_client_response *response, const char *name)
+/* Returns an empty slice if the response lacks the header. */
+static struct slice process_header(const struct http_client_response *response)
 {
-    char start[64];
-    snprintf(start, sizeof start, "\r\n%s:", name);
+    static const char start[] = "\r\n" PROCESS_HEADER ":";
     const char *value = strcasestr(response->head, start);
     if (value == NULL)
         return slice_text("");
@@ -50,5 +39,5 @@ uint64_t greeting_process(const struct endpoint *endpoint, raft_id id,
     uint64_t process;
     bool is_member = envelope_decode(blob_slice(response->body), &envelope, &error) == OK &&
                      envelope.from == id && envelope.cluster == endpoint->config.cluster;
-    return is_member && text_read_id(header_of(response, PROCESS_HEADER), &process) ? process : 0;
+    return is_member && text_read_id(process_header(response), &process) ? process : 0;
 }

@@ -136,13 +136,6 @@ static void answer(struct stream *stream, const unsigned char *bytes, size_t siz
     http_write_now(stream->bev);
 }
 
-static void answer_with_nonce(struct stream *stream, unsigned type, uint64_t nonce)
-{
-    unsigned char bytes[NONCE_ANSWER_SIZE] = { (unsigned char)type };
-    little_endian_put(bytes + 1, nonce, sizeof nonce);
-    answer(stream, bytes, sizeof bytes);
-}
-
 /* Discards whole runs of 64 pings from the start of `input`, so that a flood of pings costs little
  * CPU time.  The caller reads any remaining pings.  A ping is just a length prefix of zero. */
 static void skip_pings(struct evbuffer *input)
@@ -339,7 +332,9 @@ static void request_call_back(struct endpoint *endpoint, const struct peer_links
         bool is_active =
             clock_monotonic_ms() < stream->answered_ms + endpoint->config.response_timeout_ms;
         if (has_current_address && is_active) {
-            answer_with_nonce(stream, ANSWER_CALL + lane, nonce);
+            unsigned char bytes[NONCE_ANSWER_SIZE] = { (unsigned char)(ANSWER_CALL + lane) };
+            little_endian_put(bytes + 1, nonce, sizeof nonce);
+            answer(stream, bytes, sizeof bytes);
             return;
         }
     }

@@ -255,36 +255,28 @@ static void on_written(struct bufferevent *bev, void *arg)
 
 /* ---- Reading the peer's answers */
 
-static bool is_call_request(unsigned char type)
-{
-    return type >= ANSWER_CALL && type < ANSWER_CALL + LANES;
-}
-
-/* The peer sends short control codes back on this connection (enum answer).  Returns the size of
- * the one that begins with the byte `type`, including that byte. */
-static size_t answer_size(unsigned char type)
-{
-    return is_call_request(type) ? NONCE_ANSWER_SIZE : 1;
-}
-
-/* Handles the peer's answers.  Any byte shows that the peer is alive.  Always returns true, which
- * keeps the connection open. */
+/* Handles the peer's answers (enum answer).  Any byte shows that the peer is alive.  Always returns
+ * true, which keeps the connection open. */
 static bool read_answers(void *arg, struct evbuffer *in)
 {
     struct link *link = arg;
     size_t at = 0, size = evbuffer_get_length(in);
     const unsigned char *bytes = evbuffer_pullup(in, -1);
     require_memory(bytes != NULL || size == 0);
-    for (; at < size && answer_size(bytes[at]) <= size - at; at += answer_size(bytes[at])) {
+    while (at < size) {
         unsigned char type = bytes[at];
-        const unsigned char *content = bytes + at + 1;
+        bool is_call = type >= ANSWER_CALL && type < ANSWER_CALL + LANES;
+        size_t answer_size = is_call ? NONCE_ANSWER_SIZE : 1;
+        if (answer_size > size - at)
+            break;
         if (type == ANSWER_RENEW) {
             link->renew_requested = true;
-        } else if (is_call_request(type)) {
+        } else if (is_call) {
             link->to->call_nonces[type - ANSWER_CALL] =
-                little_endian_get(content, sizeof(uint64_t));
+                little_endian_get(bytes + at + 1, sizeof(uint64_t));
             endpoint_wake(link->endpoint);
         }
+        at += answer_size;
     }
     evbuffer_drain(in, at);
     link->pings = 0;
@@ -546,10 +538,14 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
                                          http_client_fn *done, void *arg)
 {
     struct endpoint *endpoint = link->endpoint;
-    char headers[GREETING_HEADERS_MAX];
+    /* 384 bytes are enough for all header names, and for the values other than the address. */
+    char headers[ADDRESS_MAX + 384];
     unsigned char envelope[ENVELOPE_SIZE];
     body_envelope(endpoint, link->to->id, 0, envelope);
-    greeting_write_headers(endpoint, upgrade, headers);
+    snprintf(headers, sizeof headers,
+             "Content-Type: application/octet-stream\r\n%s" RAFT_ADDR_HEADER
+             ": %s\r\n" PROCESS_HEADER ": %s\r\n",
+             upgrade, endpoint->raft_addr, endpoint->process);
     struct http_client_request request = {
         .address = link->to->text,
         .hint = link->to->hint,

@@ -234,15 +234,6 @@ static uint64_t timeouts_since(const struct node *node, const struct backoff *ba
     return (node_now(node) - backoff->since_ms) / raft_commit_timeout(node->raft);
 }
 
-/* Records an attempt to give up the leadership, and doubles the pause before the next one.  Client
- * writes wait during each attempt, so attempts that keep failing must become rarer. */
-static void note_attempt(const struct node *node, struct backoff *backoff)
-{
-    bool repeats = backoff->timeouts > 0 && timeouts_since(node, backoff) < BACKOFF_RESET_TIMEOUTS;
-    backoff->timeouts = repeats ? min_u64(2 * backoff->timeouts, BACKOFF_MAX_TIMEOUTS) : 1;
-    backoff->since_ms = node_now(node);
-}
-
 raft_id leadership_yield(struct node *node, struct yield yield)
 {
     struct leadership *l = node->leadership;
@@ -264,7 +255,10 @@ raft_id leadership_yield(struct node *node, struct yield yield)
     probation_require_space(node, yield.free_bytes);
     if (yield.reason == YIELD_DEGRADED)
         node->stats.degraded_handovers++;
-    note_attempt(node, backoff);
+    /* Client writes wait during each attempt, so attempts that keep failing must become rarer. */
+    bool repeats = backoff->timeouts > 0 && timeouts_since(node, backoff) < BACKOFF_RESET_TIMEOUTS;
+    backoff->timeouts = repeats ? min_u64(2 * backoff->timeouts, BACKOFF_MAX_TIMEOUTS) : 1;
+    backoff->since_ms = node_now(node);
     l->last.to = to;
     l->last.term = node->term;
     l->last.until_ms = node_now(node) + raft_commit_timeout(node->raft);

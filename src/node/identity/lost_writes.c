@@ -36,8 +36,7 @@ static void stop(struct node *node, const char *what)
 void lost_load(struct node *node)
 {
     char text[META_TEXT_MAX];
-    bool has_recorded_loss = node->log->ops->meta_get(node->log, ROW, text) == OK;
-    if (has_recorded_loss)
+    if (node->log->ops->meta_get(node->log, ROW, text) == OK)
         stop(node, text);
 }
 

@@ -52,7 +52,6 @@ enum {
 struct discoverer {
     struct process *process;
     const struct options *options;
-    struct tls *tls; /* The TLS settings of the raft port, or NULL if it has no TLS. */
     struct event_base *base;
     struct http_server *server;
     struct event *sigterm, *sigint;
@@ -290,7 +289,6 @@ static struct discoverer *discoverer_open(struct process *process, struct error_
     struct discoverer *discoverer = memory_new(sizeof *discoverer);
     discoverer->process = process;
     discoverer->options = &process->options;
-    discoverer->tls = process->peer_tls;
     discoverer->discovery.raft_addr = process->options.raft_addr;
     random_bytes(&discoverer->discovery.nonce, sizeof discoverer->discovery.nonce);
     discoverer->base = event_base_new();
@@ -301,7 +299,7 @@ static struct discoverer *discoverer_open(struct process *process, struct error_
     if (discoverer->sigterm == NULL || discoverer->sigint == NULL ||
         event_add(discoverer->sigterm, NULL) != 0 || event_add(discoverer->sigint, NULL) != 0)
         panic(EXIT_STATUS_IO, "cannot set up signal handlers");
-    if (ask_member_listen(discoverer->base, discoverer->options, discoverer->tls, on_request,
+    if (ask_member_listen(discoverer->base, discoverer->options, process->peer_tls, on_request,
                           &discoverer->discovery, &discoverer->server, why) == OK)
         return discoverer;
     error_text_set(why, "--raft-listen: %s", why->text);
@@ -330,7 +328,8 @@ static void list_members_to_join(const struct discoverer *discoverer, struct add
             continue;
         /* With TLS, use the raft address that the member reported.  The member's certificate may
          * not be valid for the IP address that DNS returned (`contact`). */
-        const char *address = discoverer->tls != NULL ? reply->raft_addr : reply->contact;
+        const char *address =
+            discoverer->process->peer_tls != NULL ? reply->raft_addr : reply->contact;
         memcpy(join->at[join->n], address, sizeof join->at[0]);
         join->n++;
     }

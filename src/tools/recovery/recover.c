@@ -173,12 +173,11 @@ static int fail(enum err err, const char *path, const char *name, const char *me
     return EXIT_STATUS_CORRUPT;
 }
 
-/* Prints an error and returns false if the node is fenced. */
-static bool check_fence(const char *path)
+/* Prints an error and returns false if the node is fenced.  Fills *log in any case. */
+static bool check_fence(const char *path, struct stored_log *log)
 {
-    struct stored_log log;
-    directory_log_facts(path, &log);
-    if (log.fenced_by[0] == '\0')
+    directory_log_facts(path, log);
+    if (log->fenced_by[0] == '\0')
         return true;
     char *aside = server_aside_command(path);
     char *resume = server_tool_command("resume", path);
@@ -187,7 +186,7 @@ static bool check_fence(const char *path)
                   "To join that cluster, stop this node, run `%s`, and start it with --join=%s.\n"
                   "Only if that cluster is gone for good, stop this node, run `%s`, and recover "
                   "the stopped node.",
-                  aside, log.fenced_by, resume);
+                  aside, log->fenced_by, resume);
     free(aside);
     free(resume);
     return false;
@@ -236,14 +235,13 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
         return usage_error("--from-cluster must be 16 hexadecimal digits");
     server_data_path(options, path, sizeof path);
     struct dialogue dialogue = { .path = path, .flags = flags };
-    if (flags->running && !(check_fence(path) && pause_node(path)))
+    struct stored_log log;
+    if (flags->running && !(check_fence(path, &log) && pause_node(path)))
         return EXIT_STATUS_USAGE;
     /* A running node may have been fenced while it was asked. */
-    if (!check_fence(path))
+    if (!check_fence(path, &log))
         return EXIT_STATUS_USAGE;
-    struct stored_log log;
     struct stored_state state;
-    directory_log_facts(path, &log);
     dialogue.backup_end = log.backup_end;
     directory_state_facts(path, &state);
     dialogue.has_witness = state.has_witness;
