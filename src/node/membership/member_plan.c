@@ -130,7 +130,7 @@ enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index test
 /* Returns true if the learner `id` is healthy enough to become a voter, and has disk space for all
  * data.  Commits may depend on a voter, so a voter without space could block all writes of the
  * cluster. */
-bool plan_is_promotable(const struct node *node, raft_id id)
+static bool is_promotable(const struct node *node, raft_id id)
 {
     if (health_of(node, id) > HEALTH_FULL)
         return false;
@@ -147,7 +147,7 @@ bool plan_is_due_for_promotion(const struct node *node, uint32_t i)
     const struct raft_member *member = &current->members.at[i];
     if (member->voter || current->stays[i])
         return false;
-    if (peers_find(node, member->id) == NULL || !plan_is_promotable(node, member->id))
+    if (peers_find(node, member->id) == NULL || !is_promotable(node, member->id))
         return false;
     /* Wait until the state machine has recorded the learner's name.  If the new voter fails right
      * away, the operator needs that name to replace it. */
@@ -409,7 +409,7 @@ static enum err promote_on_request(struct node *node, struct plan *plan, int i, 
             "the learner at %.200s has not answered this leader: start it, then promote it",
             plan->to.raft_addr[i]);
     enum health health = health_of(node, id);
-    if (!force && !plan_is_promotable(node, id))
+    if (!force && !is_promotable(node, id))
         return refuse(plan, ERR_QUORUM_AT_RISK, "the learner at %.200s is not ready to vote (%s)",
                       plan->to.raft_addr[i],
                       health_name(health > HEALTH_FULL ? health : HEALTH_FULL));

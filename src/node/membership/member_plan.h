@@ -31,8 +31,6 @@ void plan_remove(struct configuration *c, raft_id id, enum removal cause);
  * Returns an error, and leaves plan->to unchanged, if `id` is not in the plan, or if there would be
  * too many voters or witnesses. */
 MUST_CHECK enum err plan_promote(struct plan *plan, raft_id id);
-/* Whether the learner `id` keeps up with the log, and has disk space for the data. */
-bool plan_is_promotable(const struct node *node, raft_id id);
 /* Whether the member at position `i` of the current configuration is a learner that the leader
  * should promote now, without a request. */
 bool plan_is_due_for_promotion(const struct node *node, uint32_t i);

@@ -73,7 +73,6 @@ enum err directory_scan(const char *path, struct directory_scan *out, struct err
         return storage_fail(why, code == ENOENT ? ERR_NOT_FOUND : ERR_IO,
                             "cannot read the data directory %.300s: %s", path, strerror(code));
     }
-    out->exists = true;
     while ((entry = readdir(dir)) != NULL)
         classify_entry(out, path, entry->d_name);
     closedir(dir);

@@ -10,9 +10,8 @@
 #include <wire/snapshot_info.h>
 
 struct directory_scan {
-    /* Whether each of these exists: the directory itself, its file LOCK, the log's data file, and
-     * the state's data file. */
-    bool exists, lock, log, state;
+    /* Whether each of these exists: the file LOCK, the log's data file, the state's data file. */
+    bool lock, log, state;
     /* Whether the temporary folders `creating`, `state.old` and `snapshot.incoming` exist. */
     bool creating, old_state, incoming;
     bool restoring; /* True if the marker file of an unfinished restore exists. */
