@@ -15,7 +15,6 @@
 #include <base/panic.h>
 #include <http/http.h>
 
-#include <stdio.h>
 #include <stdlib.h>
 
 static enum err fail_to_start(const struct api *api, struct error_text *why)

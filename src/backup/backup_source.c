@@ -19,7 +19,6 @@
 #include <wire/log_record.h>
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>

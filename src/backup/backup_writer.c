@@ -13,7 +13,6 @@
 #include <storage/state_store.h>
 
 #include <errno.h>
-#include <stdio.h>
 
 static enum err write_piece(void *arg, struct slice piece, const struct stream_row *first)
 {

@@ -43,7 +43,6 @@
 #include <wire/node_identity.h>
 
 #include <inttypes.h>
-#include <stdio.h>
 
 /* Any incoming Raft message can cause a log write, if only to save a new term.  The queue of
  * pending log writes has a fixed number of slots, so the node drops messages when few slots are

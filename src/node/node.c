@@ -65,7 +65,6 @@
 #include <wire/node_identity.h>
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 enum {

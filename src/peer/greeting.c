@@ -5,7 +5,6 @@
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/slice.h>
-#include <peer/peer.h>
 #include <peer/refusal.h>
 #include <wire/frame/envelope.h>
 

@@ -4,7 +4,6 @@
 #ifndef PEER_GREETING_H
 #define PEER_GREETING_H
 
-#include <base/limits.h>
 #include <dial/http_client.h>
 #include <peer/frame_body.h>
 #include <raft/raft.h>

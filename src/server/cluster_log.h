@@ -5,8 +5,6 @@
 
 #include <peer/peer.h>
 
-#include <stdbool.h>
-
 struct cluster_log;
 struct process;
 

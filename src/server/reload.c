@@ -19,7 +19,6 @@
 #include <server/tls_files.h>
 #include <tls/tls.h>
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -14,7 +14,6 @@
 #include <server/process.h>
 #include <tls/tls.h>
 
-#include <stdio.h>
 #include <time.h>
 
 enum { WARN_AGAIN_MS = 24 * 60 * 60 * 1000, DAY_S = 24 * 60 * 60 };

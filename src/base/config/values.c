@@ -7,7 +7,6 @@
 #include <base/slice.h>
 
 #include <ctype.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>

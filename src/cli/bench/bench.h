@@ -7,7 +7,6 @@
 #include <holdfast/client.h>
 
 #include <stdatomic.h>
-#include <stdio.h>
 
 enum bench_kind { BENCH_PUT, BENCH_GET, BENCH_MIXED, BENCH_BATCH };
 

@@ -21,7 +21,6 @@
 #include <cli/demo/demo_cluster.h>
 #include <http/http.h>
 
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -7,9 +7,6 @@
 #include <tools/connect.h>
 #include <tools/visits.h>
 
-#include <cjson/cJSON.h>
-#include <stdio.h>
-
 struct client_command;
 
 struct session {

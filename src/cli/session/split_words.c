@@ -2,7 +2,6 @@
  * written back into the line, which works because removing quotes only makes text shorter. */
 #include <cli/session/split_words.h>
 
-#include <stdio.h>
 #include <string.h>
 
 static char unescape(char after_backslash)

@@ -16,8 +16,6 @@
 #include <wire/node_identity.h>
 
 #include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
 
 bool refusals_is_lone_founder(const struct node *node)
 {

@@ -5,8 +5,6 @@
 
 #include <storage/datadir/data_directory.h>
 
-#include <stdbool.h>
-
 struct process;
 
 /* Installs a panic hook and handlers for crash signals.  If this process finds damaged data or

@@ -7,7 +7,6 @@
 #include <base/limits.h>
 #include <server/options/options.h>
 
-#include <stdbool.h>
 #include <stdio.h>
 
 /* The buffer sizes for the path of a data directory, and for that path with a suffix such as

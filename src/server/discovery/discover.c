@@ -28,7 +28,6 @@
 #include <server/supervisor.h>
 #include <storage/datadir/handover_request.h>
 
-#include <cjson/cJSON.h>
 #include <errno.h>
 #include <event2/event.h>
 #include <signal.h>

@@ -33,7 +33,6 @@
 #include <storage/directory_identity.h>
 #include <wire/node_identity.h>
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

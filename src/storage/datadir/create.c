@@ -35,9 +35,7 @@
 #include <wire/row_stream.h>
 
 #include <errno.h>
-#include <inttypes.h>
 #include <lmdb.h>
-#include <stdio.h>
 #include <string.h>
 
 static void put_rows(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *rows, size_t n)

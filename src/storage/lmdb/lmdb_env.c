@@ -18,10 +18,8 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/param.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 /* The default size of a map, which takes address space but neither memory nor disk.  Sanitizers and
  * valgrind may refuse a map this large, and lmdb_open_with then tries smaller ones. */

@@ -12,7 +12,6 @@
 #include <tools/offline.h>
 #include <tools/tools.h>
 
-#include <inttypes.h>
 #include <stdio.h>
 
 struct command_options {

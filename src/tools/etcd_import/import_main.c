@@ -32,7 +32,6 @@
 #include <wire/command/command_import.h>
 
 #include <stdio.h>
-#include <string.h>
 
 struct import {
     struct connect connect;

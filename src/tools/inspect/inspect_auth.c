@@ -8,9 +8,6 @@
 #include <wire/command/command_auth.h>
 #include <wire/command/command_lease.h>
 
-#include <inttypes.h>
-#include <stdio.h>
-
 static void write_permission(struct inspect_line *line, const struct auth_permission *permission)
 {
     if (permission->scope == GRANT_ADMIN) {

@@ -5,8 +5,6 @@
 #include <tools/inspect/inspect_line.h>
 #include <wire/command/command.h>
 
-#include <stdio.h>
-
 /* Describes `command` if it concerns a role, a token, a user or a lease, and otherwise writes
  * nothing.  Hashes of secrets are left out. */
 void inspect_write_auth(struct inspect_line *line, const struct command *command);

@@ -20,7 +20,6 @@
 #include <wire/command/command.h>
 #include <wire/kv.h>
 
-#include <inttypes.h>
 #include <stdio.h>
 
 struct keys_walk {

@@ -33,7 +33,6 @@
 #include <lmdb.h>
 #include <sha256.h>
 #include <string.h>
-#include <unistd.h>
 
 enum {
     ID_SIZE = KEY_PREFIX_ID_SIZE,

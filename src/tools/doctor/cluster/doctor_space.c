@@ -7,7 +7,6 @@
 #include <wire/member_report.h>
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 enum {
