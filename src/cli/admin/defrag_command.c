@@ -185,12 +185,6 @@ static bool defragment_group(struct defrag_session *defrag, bool leader)
     return true;
 }
 
-static void defragment_all(struct defrag_session *defrag)
-{
-    if (defragment_group(defrag, false))
-        defragment_group(defrag, true);
-}
-
 static void add_member(struct defrag_session *defrag, const struct holdfast_result *info,
                        const struct visits *visits, const struct holdfast_member *member)
 {
@@ -243,7 +237,8 @@ int client_defrag(struct session *session, int argc, char **argv)
     json_open(&defrag.report, "nodes", '[');
     find_targets(&defrag, info);
     holdfast_result_free(info);
-    defragment_all(&defrag);
+    if (defragment_group(&defrag, false))
+        defragment_group(&defrag, true);
     json_close(&defrag.report, ']');
     if (defrag.json)
         json_print_object(&defrag.report, stdout);

@@ -66,8 +66,7 @@ static bool counts_as_voter(const struct node *node, const struct peer *peer)
      * voters alone make up the cluster. */
     const struct configuration *current = configs_current(node);
     int slot = configuration_slot(current, peer->id);
-    bool is_new_voter = slot >= 0 && current->members.at[slot].voter;
-    return is_new_voter;
+    return slot >= 0 && current->members.at[slot].voter;
 }
 
 /* Returns true if a majority of the voters that this node knows has recently rejected it. */

@@ -221,12 +221,6 @@ static enum err section_open(struct own_leases *all, struct section_walk *rows, 
     return err == OK ? skip_deleted(all, &rows->walk, work) : err;
 }
 
-static enum err section_next(struct own_leases *all, struct section_walk *rows, uint64_t *work)
-{
-    enum err err = walk_next(&rows->walk);
-    return err == OK ? skip_deleted(all, &rows->walk, work) : err;
-}
-
 enum err own_leases_next(struct own_leases *all, uint64_t id, struct own_lease *out)
 {
     unsigned char after[OWN_LEASE_KEY_SIZE];
@@ -267,7 +261,9 @@ enum err own_leases_list_due(struct own_leases *all, uint64_t now_ms, struct due
             break;
         cursor->deadline_ms = deadline_ms;
         cursor->id = ids[*n];
-        err = section_next(all, &rows, work);
+        err = walk_next(&rows.walk);
+        if (err == OK)
+            err = skip_deleted(all, &rows.walk, work);
     }
     cursor->n_leases += *n;
     cursor->has_ended = *n < max;
