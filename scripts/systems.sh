@@ -13,6 +13,11 @@ in_root() {
         exec chroot "$0" env -i HOME=/root PATH=/usr/sbin:/usr/bin "$@"' "$root" "$@" </dev/null
 }
 
+# copy_apt_settings ROOT: the same mirror needs the same settings.
+copy_apt_settings() {
+    apt-config dump Acquire::http::Proxy Acquire::Check-Valid-Until | as_root tee "$1/etc/apt/apt.conf.d/mirror" >/dev/null
+}
+
 # check_unstable FOLDER: scripts/check in a Debian unstable, which is kept and updated.
 check_unstable() {
     local folder=$1 root=$1/root mirror variables results
@@ -28,9 +33,7 @@ check_unstable() {
         touch "$folder/complete"
     fi
     if [ "$install" = yes ]; then
-        # The same mirror needs the same settings.
-        apt-config dump Acquire::http::Proxy Acquire::Check-Valid-Until |
-            as_root tee "$root/etc/apt/apt.conf.d/mirror" >/dev/null
+        copy_apt_settings "$root"
         in_root "$root" DEBIAN_FRONTEND=noninteractive sh -c 'apt-get update && apt-get -y dist-upgrade' \
             >"$folder/upgrade.log" 2>&1 || die "the update of Debian unstable failed; see $folder/upgrade.log"
     fi

@@ -1,4 +1,4 @@
-"""Debian 12 machines with systemd and sshd, on which the tests use the packages as an operator would.
+"""Debian machines with systemd and sshd, on which the tests use the packages as an operator would.
 
 scripts/check --deb prepares the folder build-deb.  After that, this repeats one test, as root:
 
@@ -35,7 +35,7 @@ ip address add 10.0.0.{number}/24 dev host0
 ip link set host0 up
 printf '127.0.0.1 localhost\\n127.0.1.1 {name}\\n' >/etc/hosts
 for n in $(seq 9); do echo "10.0.0.$n machine$n"; done | grep -vw {name} >>/etc/hosts
-echo 'deb [trusted=yes] file:/srv/build/archive ./' >/etc/apt/sources.list
+echo 'deb [trusted=yes] file:/srv/build/debian{debian}/archive ./' >/etc/apt/sources.list
 rm -f /var/lib/apt/lists/*Packages* /var/lib/apt/lists/*Release
 useradd --create-home --shell=/bin/bash admin
 echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin
@@ -53,20 +53,21 @@ systemctl daemon-reload
 """
 
 
-def package(name):
+def package(name, debian=13):
     """The path of a built package on a machine."""
-    (path,) = BUILD.glob(f"{name}_*.deb")
-    return f"/srv/build/{path.name}"
+    (path,) = BUILD.glob(f"debian{debian}/{name}_*.deb")
+    return f"/srv/build/{path.relative_to(BUILD)}"
 
 
 class Machine(Reader):
-    def __init__(self, number):
+    def __init__(self, number, debian):
+        self.debian = debian
         self.number, self.name, self.address = number, f"machine{number}", f"10.0.0.{number}"
         self.folder = pathlib.Path(tempfile.mkdtemp(dir="/run"))
         self.cgroup = CGROUPS / f"holdfast-{self.folder.name}"
         for name in "upper", "work", "root":
             (self.folder / name).mkdir()
-        layers = f"lowerdir={BUILD}/base,upperdir=upper,workdir=work"
+        layers = f"lowerdir={BUILD}/debian{debian}/base,upperdir=upper,workdir=work"
         subprocess.run(["mount", "-t", "overlay", "-o", layers, "overlay", "root"], cwd=self.folder, check=True)
         self.cgroup.mkdir()
         self.nspawn = self.init = None
@@ -128,7 +129,8 @@ class Machine(Reader):
         self.paste(f"scp -p {names} {to.address}:")
 
     def install(self, *names):
-        self.paste(f"sudo apt-get update; sudo apt-get install {' '.join(map(package, names or ['holdfast']))}")
+        files = [package(name, self.debian) for name in names or ["holdfast"]]
+        self.paste(f"sudo apt-get update; sudo apt-get install {' '.join(files)}")
 
     # ---- the service
 
@@ -175,8 +177,10 @@ class Machine(Reader):
 
 
 class MachineTest(unittest.TestCase):
+    DEBIAN = 13
+
     def boot(self, number):
-        machine = Machine(number)
+        machine = Machine(number, self.DEBIAN)
         self.addCleanup(machine.destroy)
         machine.boot()
         self.addCleanup(self.check_journal, machine)

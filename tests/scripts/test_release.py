@@ -21,9 +21,11 @@ case $2 in --resume=*) mkdir -p "${2#*=}" && echo "$step" >>"${2#*=}/calls" && c
 [ "$step" != "$REPAIRS" ] || echo more >>src/a.c
 [ "$step" != "$FAILS" ] || { echo "the test's output" >build-test.log && echo "failed: build-test.log"; exit 1; }
 [ "$step" != pack-clients ] || touch "$1/holdfast-1.2.3-npm.tgz" "$1/holdfast-1.2.3.whl"
-mkdir -p build-distcheck build-deb build-static/release
+mkdir -p build-distcheck build-deb/debian12 build-deb/debian13 build-static/release
 touch build-distcheck/holdfast-1.2.3.tar.xz build-static/release/holdfast
-[ "$step" != deb ] || [ "$FORGETS" = deb ] || touch build-deb/holdfast_1.2.3_amd64.deb
+for n in 12 13; do
+    [ "$step" != deb ] || [ "$FORGETS" = deb$n ] || touch build-deb/debian$n/holdfast_1.2.3+deb${n}_amd64.deb
+done
 """
 HELM = '#!/bin/sh\ntouch "$4/holdfast-1.2.3.tgz"\n'
 CAN_PACK = shutil.which("npm") and list(pathlib.Path("/usr/share/python-wheels").glob("wheel-*"))
@@ -88,7 +90,7 @@ class Release(unittest.TestCase):
         listed = subprocess.check_output(["sha256sum", "--check", "SHA256SUMS"], cwd=self.folder, text=True)
         for ending in ".tar.xz", ".deb", f"-linux-{os.uname().machine}.tar.gz", "-chart.tgz", "-npm.tgz", ".whl":
             self.assertIn(f"{ending}: OK", listed)
-        self.assertEqual(len(listed.splitlines()), 6, listed)
+        self.assertEqual(len(listed.splitlines()), 7, listed)
 
         self.commit("docs/page.md")
         self.assertEqual(self.release(), ["style", "chart", "pack-clients", "distcheck", "static", "deb"])
@@ -139,7 +141,7 @@ class Release(unittest.TestCase):
         self.assertEqual([text.count("the test's output") for text in records], [1, 1])
 
     def test_a_step_does_not_pass_without_its_files_or_with_changed_sources(self):
-        self.release("deb", FORGETS="deb", says="deb FAILED")
+        self.release("deb", FORGETS="deb12", says="deb FAILED")
         self.release("tsan", EDITS="tsan", says=" tsan ")
         self.assertEqual(self.release("tsan", says="tsan passed"), ["tsan"])
         self.write("src/uncommitted.c", "")
