@@ -7,7 +7,9 @@
   gather_facts: false
   tasks:
     - ansible.builtin.fail:
-        msg: The inventory needs a group holdfast_nodes with at least three machines, so that the cluster can spare one.
+        msg: >-
+          The inventory needs a group holdfast_nodes with at least three machines, so that the cluster can spare one.
+          It has {{ groups.holdfast_nodes | default([]) | length }}.
       when: groups.holdfast_nodes | default([]) | length < 3
 
 - name: Check the machines, and make the secrets

@@ -16,17 +16,21 @@ RESTORE = "docs/operations/restore.md"
 PLAYBOOK_S = 10 * HANG_S
 SET_UP, USE = blocks(PRODUCTION, "Set up with the playbook")
 INVENTORY, PLAYBOOK = re.fullmatch(r"(?s)(.*\n)(ansible-playbook .*)\n", SET_UP).groups()
-# The guide works at the top of the sources, with the package above it.
+(UPGRADE,) = blocks(PRODUCTION, "Change an option or upgrade with the playbook")
+(RESTORE_PLAYBOOK,) = blocks(RESTORE, "Restore onto new machines")
+# The guide works at the top of the sources, with the packages above it.
 ENTER = "cd ~/sources\n"
-# Replaces the package by one with this version, and another program.
-REBUILD = """
-dpkg-deb --raw-extract ../holdfast_*.deb ../unpacked
-sed -i 's/^Version: .*/&{suffix}/' ../unpacked/DEBIAN/control
+PACKAGE, NEWER_PACKAGE = (re.search(r"holdfast_package=(\S+)", text)[1] for text in (PLAYBOOK, UPGRADE))
+# Makes a package with another program, and this suffix to its version.
+REBUILD = f"""
+dpkg-deb --raw-extract {PACKAGE} ../unpacked
+sed -i 's/^Version: .*/&{{suffix}}/' ../unpacked/DEBIAN/control
 echo >>../unpacked/usr/bin/holdfast
-rm ../holdfast_*.deb
-dpkg-deb --root-owner-group -Zgzip -z1 --build ../unpacked ..
+dpkg-deb --root-owner-group -Zgzip -z1 --build ../unpacked {{file}}
 rm -r ../unpacked
 """
+# Ansible keeps its connections for a minute, and would not notice that a machine is gone.
+DISCONNECT = "for socket in ~/.ansible/cp/*; do ssh -S $socket -O exit any || true; done"
 # Each write gets one attempt, in which the client may try several nodes.
 WRITER = (
     "n=0; until [ -e stop ]; do holdfast put written/$((n += 1)) x --timeout=60s >/dev/null; sleep 0.05; done; echo $n"
@@ -45,19 +49,21 @@ systemctl show -p InvocationID -p ActiveState holdfast holdfast-follow
 """
 
 
-class Playbook(MachineTest):
+class PlaybookTest(MachineTest):
     def setUp(self):
+        self.playbook = PLAYBOOK
         self.nodes, self.backup, self.operator = [self.boot(n) for n in (1, 2, 3)], self.boot(9), self.boot(8)
         self.machines = [*self.nodes, self.backup]
         self.operator.install("holdfast", "holdfast-doc")
         self.operator.paste(
-            f"mkdir sources; cp {package('holdfast')} .; ln -s /usr/share/doc/holdfast-doc/deploy sources"
+            f"mkdir sources; cd sources; cp {package('holdfast', self.DEBIAN)} {PACKAGE}\n"
+            "ln -s /usr/share/doc/holdfast-doc/deploy"
         )
         self.operator.exports = ENTER
         self.operator.paste(INVENTORY)
 
     def play(self, flags=""):
-        output = self.operator.paste(f"{PLAYBOOK} {flags}", seconds=PLAYBOOK_S)
+        output = self.operator.paste(f"{self.playbook} {flags}", seconds=PLAYBOOK_S)
         self.assertNotIn("WARNING", output)
         self.operator.exports = ENTER + USE.splitlines()[0] + "\n"
         return output
@@ -72,11 +78,33 @@ class Playbook(MachineTest):
 
     def expect_refusal(self, message, flags=""):
         before = self.fingerprints(), self.operator.run("ls -lR --full-time ~/cluster*").stdout
-        refused = self.operator.run(f"{PLAYBOOK} {flags}", seconds=PLAYBOOK_S)
+        refused = self.operator.run(f"{self.playbook} {flags}", seconds=PLAYBOOK_S)
         self.assertNotEqual(refused.returncode, 0, refused.stdout)
         self.assertIn(message, refused.stdout)
         self.assertEqual((self.fingerprints(), self.operator.run("ls -lR --full-time ~/cluster*").stdout), before)
+        return refused.stdout
 
+    def restore(self):
+        self.playbook = RESTORE_PLAYBOOK.strip()
+        self.play()
+        self.playbook = PLAYBOOK
+
+
+class Debian12(PlaybookTest):
+    DEBIAN = 12
+
+    def test_debian_12_restores_a_backup_without_the_old_secrets(self):
+        self.operator.follow("docs/operations/service.md", "Start a single node")
+        self.operator.paste(
+            "holdfast put greeting hello; holdfast backup ~/monday.backup; sudo systemctl stop holdfast"
+        )
+        wrong = self.operator.run(f"{PLAYBOOK} -e holdfast_package={package('holdfast', 13)}", seconds=PLAYBOOK_S)
+        self.assertIn("Depends: libc6", wrong.stdout)
+        self.restore()
+        self.assertEqual(self.operator.paste("holdfast get greeting"), "hello\n")
+
+
+class Playbook(PlaybookTest):
     def interrupt_at(self, task):
         """Kills the playbook when it has reached this task on any machine."""
         script = f"echo $$; exec setsid --wait {PLAYBOOK}"
@@ -101,11 +129,9 @@ class Playbook(MachineTest):
         self.assertGreater(int(written), 0)
         self.assertEqual(self.operator.paste("rm stop; holdfast list --count written/"), written)
 
-    def check_programs(self):
-        """Each service runs the program of the present package."""
-        wanted = self.operator.paste(
-            "dpkg-deb --fsys-tarfile ../holdfast_*.deb | tar -xO ./usr/bin/holdfast | sha256sum"
-        )
+    def check_programs(self, file):
+        """Each service runs the program of this package."""
+        wanted = self.operator.paste(f"dpkg-deb --fsys-tarfile {file} | tar -xO ./usr/bin/holdfast | sha256sum")
         for machine in self.machines:
             pid = machine.show("MainPID", "holdfast-follow" if machine is self.backup else "holdfast")
             self.assertEqual(machine.paste(f"sha256sum </proc/{pid}/exe", user="root"), wanted)
@@ -143,19 +169,19 @@ class Playbook(MachineTest):
         self.operator.paste(USE)
         self.expect_no_change()
 
-        self.operator.paste(REBUILD.format(suffix=""))
-        self.expect_refusal("Raise the version")
-        self.operator.paste(REBUILD.format(suffix="+1"))
+        self.playbook = UPGRADE.splitlines()[-1]
+        self.operator.paste(REBUILD.format(suffix="", file=NEWER_PACKAGE))
+        self.assertRegex(self.expect_refusal("Raise the version"), r"node1 has version (\S+), .* with version \1,")
+        self.operator.paste(REBUILD.format(suffix="+1", file=NEWER_PACKAGE))
         before = self.fingerprints()
         self.assertEqual(re.findall(r"changed=(\d+)", self.play("--check")), ["1", "0", "1", "1", "1"])
         self.assertEqual(self.fingerprints(), before)
-        (change_option,) = blocks(PRODUCTION, "Change an option or upgrade with the playbook")
         with self.writer():
-            self.operator.paste(change_option, seconds=PLAYBOOK_S)
-        self.check_programs()
+            self.assertIn("+1 of the package", self.operator.paste(UPGRADE, seconds=PLAYBOOK_S))
+        self.check_programs(NEWER_PACKAGE)
         self.check_restarts_were_in_turn()
         self.assertEqual([node["space"]["quota_bytes"] for node in self.operator.statuses().values()], [8 << 30] * 3)
-        self.expect_refusal("holdfast_allow_downgrade", f"-e holdfast_package={package('holdfast')}")
+        self.expect_refusal("holdfast_allow_downgrade", f"-e holdfast_package={PACKAGE}")
         self.expect_no_change()
         self.restore_the_backup()
 
@@ -171,12 +197,48 @@ class Playbook(MachineTest):
             node.paste("sudo systemctl stop holdfast; sudo rm -r /var/lib/holdfast")
             self.backup.copy("monday.backup", node)
         self.operator.paste("touch ~/cluster-secrets/new-cluster")  # as if the first run had been finished by hand
-        self.expect_refusal("members.md")
+        self.expect_refusal("Restore onto new machines")
         for node in self.nodes:
             node.follow(RESTORE, "Restore the nodes of a service", replace={"10.0.0.4": "10.0.0.3"})
         self.operator.wait_whole()
         self.play()
         self.assertEqual(self.operator.paste("holdfast list"), everything)
+
+    def test_it_brings_back_a_reinstalled_machine_and_restores_onto_new_machines(self):
+        # This machine needs no download, and could not make one.
+        self.nodes[1].install()
+        self.nodes[1].paste("sudo apt-get purge holdfast")
+        self.nodes[1].paste("echo deb http://127.0.0.1:9/debian trixie main | sudo tee /etc/apt/sources.list")
+        self.play()
+        self.operator.paste(
+            "holdfast role set reader read=app/greeting; holdfast token create app --role=reader >~/app.token"
+        )
+        self.operator.paste("holdfast put app/greeting hello")
+        get = "holdfast get app/greeting --token-file ~/app.token"
+        self.expect_refusal("A restore needs nodes without data", f"-e holdfast_restore={PACKAGE}")
+
+        self.machines.pop(0).destroy()
+        self.operator.paste(DISCONNECT)
+        self.expect_refusal("UNREACHABLE", """-e '{"holdfast_options": {"quota": "1GiB"}}'""")
+        first = self.boot(1)
+        self.machines.append(first)
+        self.assertIn("3 of 3 voters are up", self.play())
+        self.assertEqual(self.operator.paste(f"{get} --endpoints=https://10.0.0.1 --only-endpoints"), "hello\n")
+        self.assertFalse(first.succeeds(f"grep -E '^(join|replace)' {CONFIG}"))
+
+        self.backup.follow(RESTORE, "Fetch the backup of a service")
+        self.backup.copy("monday.backup", self.operator)
+        for machine in self.machines:
+            machine.destroy()
+        self.machines = [self.boot(n) for n in (4, 5, 6, 7)]
+        self.operator.paste(
+            r"sed -i -E 's/\.1 /.4 /; s/\.2 /.5 /; s/node3(.*)\.3 /node6\1.6 /; s/\.9 /.7 /' ~/cluster.yml"
+        )
+        self.assertIn("node6 has no data", self.expect_refusal("Restore onto new machines"))
+        self.operator.paste("cp ~/cluster-secrets/ca.crt ~/old.crt")
+        self.restore()
+        self.assertEqual(self.operator.paste(f"{get} --cacert ~/old.crt"), "hello\n")
+        self.assertFalse(self.machines[0].succeeds("ls /var/cache/holdfast.*"))
 
     def test_it_can_be_interrupted_and_never_stops_a_second_node(self):
         # Names stand for a loopback address on their own machine.  The last address has a typing error at first.
@@ -192,7 +254,7 @@ class Playbook(MachineTest):
 
         with self.writer():
             self.operator.paste(
-                REBUILD.format(suffix="+1")
+                REBUILD.format(suffix="+1", file=PACKAGE)
                 + "echo 'all: { vars: { holdfast_options: { qouta: 1GiB } } }' >> ~/cluster.yml"
             )
             pids = [node.show("MainPID") for node in self.nodes]
@@ -207,7 +269,7 @@ class Playbook(MachineTest):
             self.operator.paste("sed -i s,/var/tmp,/var/log/holdfast, ~/cluster.yml")
             self.interrupt_at("Restart the node, and wait")
             self.play()
-        self.check_programs()
+        self.check_programs(PACKAGE)
 
         # This node needs no change, and is running.  But the others cannot reach it.
         self.nodes[2].paste(
@@ -216,7 +278,9 @@ class Playbook(MachineTest):
         wait_for("it is cut off", lambda: self.operator.statuses().get("node3", {}).get("not_ready"))
         wait_for("another leads", lambda: self.operator.succeeds("holdfast put key value"))
         self.nodes[0].add_options("# edited")
-        self.expect_refusal("Without node1, no majority would serve")
+        self.assertRegex(
+            self.expect_refusal("Without node1, no majority would serve"), r"node2: ready.*node3: (?!ready)"
+        )
 
     def test_it_refuses_what_needs_an_operator_and_works_after_the_guide(self):
         self.interrupt_at("Note that the node is up to date")
@@ -230,7 +294,7 @@ class Playbook(MachineTest):
         self.play()
         self.expect_refusal("without --limit", "--limit=node1")
         self.assertIn("needs a group", self.operator.run(PLAYBOOK.replace("cluster.yml", "misspelt.yml")).stdout)
-        self.expect_refusal("must not have any of", """-e '{"holdfast_options": {"data-dir": "/srv"}}'""")
+        self.expect_refusal("must not have any of data-dir.", """-e '{"holdfast_options": {"data-dir": "/srv"}}'""")
 
         self.operator.exports = ENTER
         self.operator.paste("rm -r ~/cluster-secrets")
@@ -242,18 +306,16 @@ class Playbook(MachineTest):
         self.operator.paste(
             "cp ~/cluster-secrets/cluster.key right.key; holdfast keygen >~/cluster-secrets/cluster.key"
         )
-        self.expect_refusal("or are missing: cluster.key")
+        self.expect_refusal("has another cluster.key")
         self.operator.paste("mv right.key ~/cluster-secrets/cluster.key")
 
         third = self.nodes[2]
         third.paste("sudo systemctl stop holdfast; sudo rm -r /var/lib/holdfast/node3")
-        self.expect_refusal("node3 has lost its data")
         third.run("sudo systemctl start holdfast")
         wait_for("the cluster refuses it", lambda: third.show("ExecMainStatus") == "77")
-        self.expect_refusal("node3 has lost its data")
-        third.follow(MEMBERS, "Bring back the node of a service")
-        self.operator.wait_whole()
-        self.play()
+        refusal = self.expect_refusal("node3 has exited with status 77")
+        third.paste(re.search(r'"(sudo mv .*?retired)"', refusal)[1])
+        self.assertIn("3 of 3 voters are up", self.play())
 
         new = self.boot(4)
         self.machines[2] = new

@@ -133,6 +133,9 @@ class Cluster(MachineTest):
         node.paste(re.findall('fetch the data from them command="(.*?)"', node.journal())[-1], user="root")
         self.check_service(node)
 
+        node.follow("docs/operations/members.md", "Bring back the node of a service")
+        self.check_service(node)
+
     def check_service(self, node):
         self.operator.wait_whole()
         self.assertEqual([node.show("ActiveState"), node.paste("ps -o user= -C holdfast")], ["active", "holdfast\n"])

@@ -46,15 +46,24 @@
   ansible.builtin.wait_for: { timeout: 5 }
   when: holdfast_started is changed
 
-- name: Wait until the cluster hears from the backup; if it does not, see journalctl -u holdfast-follow
-  ansible.builtin.command: holdfast status --output=json
-  environment: "{{ holdfast_client }}"
-  delegate_to: "{{ groups.holdfast_nodes[0] }}"
-  register: holdfast_followed
-  until: >-
-    holdfast_followed.rc == 0 and (holdfast_followed.stdout | from_json).nodes
-    | map(attribute='backup_lag_ms', default=none) | select('number') | select('lt', 5000) | list != []
-  retries: 150
-  delay: 2
-  changed_when: false
-  run_once: true
+- name: Check the backup
+  block:
+    - name: Wait until the cluster hears from the backup
+      ansible.builtin.command: holdfast status --output=json
+      environment: "{{ holdfast_client }}"
+      delegate_to: "{{ groups.holdfast_nodes[0] }}"
+      register: holdfast_followed
+      until: >-
+        holdfast_followed.rc == 0 and (holdfast_followed.stdout | from_json).nodes
+        | map(attribute='backup_lag_ms', default=none) | select('number') | select('lt', 5000) | list != []
+      retries: 150
+      delay: 2
+      changed_when: false
+  rescue:
+    - name: Read the backup's log
+      ansible.builtin.command: journalctl --unit=holdfast-follow --lines=15 --output=cat
+      register: holdfast_log
+      changed_when: false
+
+    - name: Stop, because the backup does not follow the cluster
+      ansible.builtin.fail: { msg: "{{ holdfast_log.stdout_lines }}" }

@@ -32,5 +32,8 @@
 
 - name: Show the doctor's report
   ansible.builtin.debug:
-    msg: "{{ holdfast_doctor.stdout_lines + ['To use the cluster: . ' ~ (holdfast_folder ~ '/client.env') | quote] }}"
+    msg: "{{ holdfast_doctor.stdout_lines + [version, usage] }}"
+  vars:
+    version: All machines have version {{ holdfast_wanted_package.stdout.split()[1] }} of the package.
+    usage: "To use the cluster: . {{ (holdfast_folder ~ '/client.env') | quote }}"
   run_once: true

@@ -6,13 +6,18 @@
     - name: Copy the package
       ansible.builtin.copy: { src: "{{ holdfast_package_file }}", dest: /var/cache/holdfast.deb, mode: "644" }
 
-    # The package would restart a running node at once.  node.yml does that after its checks.
+    # The package lists are updated only if the installation fails without that, because a source may not answer.
+    # The package would restart a running node at once, unless SYSTEMD_OFFLINE is set.  node.yml does that after its checks.
     - name: Install the package and its dependencies
-      ansible.builtin.apt:
-        deb: /var/cache/holdfast.deb
-        update_cache: true
-        allow_downgrade: true
-        policy_rc_d: "{{ 101 if holdfast_is_node else omit }}"
+      ansible.builtin.shell: |
+        install() {
+            apt-get install --yes --quiet --no-remove --allow-downgrades -o DPkg::Lock::Timeout=60 \
+                -o DPkg::Options::=--force-confdef -o DPkg::Options::=--force-confold /var/cache/holdfast.deb
+        }
+        install || { apt-get update --quiet; install; }
+      environment:
+        DEBIAN_FRONTEND: noninteractive
+        SYSTEMD_OFFLINE: "{{ '1' if holdfast_is_node else '0' }}"
 
     - name: Delete the copy of the package
       ansible.builtin.file: { path: /var/cache/holdfast.deb, state: absent }

@@ -21,24 +21,41 @@
 
 - ansible.builtin.import_tasks: spare.yml
 
-- name: Put the new configuration in place
-  ansible.builtin.copy:
-    remote_src: true
-    src: /etc/holdfast/holdfast.conf.new
-    dest: /etc/holdfast/holdfast.conf
-    mode: "644"
+- name: Copy the backup file
+  ansible.builtin.copy: { src: "{{ holdfast_restore_file }}", dest: /var/cache/holdfast.backup, mode: "600" }
+  diff: false
+  when: holdfast_restore_file != ''
 
 - name: Restart the node
   block:
+    - ansible.builtin.include_tasks: rejoin.yml
+      when: not holdfast_is_new and not holdfast_data.stat.exists
+
+    - name: Put the new configuration in place
+      ansible.builtin.copy:
+        remote_src: true
+        src: /etc/holdfast/holdfast.conf.new
+        dest: /etc/holdfast/holdfast.conf
+        mode: "644"
+
     - name: Restart the node, and wait until it serves
       ansible.builtin.systemd: { name: holdfast, state: restarted, enabled: true, daemon_reload: true }
       timeout: 600
       when: not holdfast_is_new
 
     # After an address was corrected, a node is not ready before the others have the same peers.
+    # The restore is part of this step, because only a running node can tell the next run that its data has never served.
     - name: Start the node of the new cluster, and wait until it answers
       ansible.builtin.shell: |
-        systemctl stop holdfast && systemctl enable --now --no-block holdfast || exit
+        set -e
+        systemctl daemon-reload
+        systemctl stop holdfast
+        {% if holdfast_restore_file %}
+        trap 'rm /var/cache/holdfast.backup' EXIT
+        [ ! -e {{ holdfast_data_dir | quote }} ] || {{ holdfast_retire_data }}
+        holdfast restore /var/cache/holdfast.backup --config=/etc/holdfast/holdfast.conf
+        {% endif %}
+        systemctl enable --now --no-block holdfast
         for attempt in $(seq 20); do
             holdfast status --only-endpoints --endpoints=https://{{ holdfast_host | quote }}:8001 && exit
             sleep 1
@@ -47,8 +64,9 @@
       environment: "{{ holdfast_client }}"
       when: holdfast_is_new
   rescue:
+    # systemd adds five lines for each restart.
     - name: Read the node's log
-      ansible.builtin.command: journalctl --unit=holdfast --lines=5 --output=cat
+      ansible.builtin.command: journalctl --unit=holdfast --lines=15 --output=cat
       register: holdfast_log
       changed_when: false
 

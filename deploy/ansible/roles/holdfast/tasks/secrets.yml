@@ -20,7 +20,7 @@
         holdfast cert init
         mv -T "$draft" "$folder"
       environment: { folder: "{{ holdfast_folder }}" }
-      when: not holdfast_local
+      when: holdfast_local == {}
 
     - name: Make a key and a certificate for each node
       ansible.builtin.shell:

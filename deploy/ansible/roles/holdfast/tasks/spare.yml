@@ -16,5 +16,11 @@
 
 - name: Stop, because the cluster needs this node
   ansible.builtin.fail:
-    msg: Without {{ inventory_hostname }}, no majority would serve.  Follow the advice of holdfast doctor, and try again.
+    msg: >-
+      Without {{ inventory_hostname }}, no majority would serve.
+      {% for node in (holdfast_others.stdout | default('{"nodes":[]}', true) | from_json).nodes %}
+      {{ node.name | default(node.http_addr) }}: {{ node.not_ready | default([node.state]) | join(', ') or 'ready' }}.
+      {% endfor %}
+      {{ holdfast_others.stderr }}
+      Follow the advice of holdfast doctor, and try again.
   when: holdfast_others is failed

@@ -6,13 +6,14 @@
   ansible.builtin.set_fact:
     holdfast_folder: "{{ holdfast_secrets | expanduser | realpath }}"
     holdfast_package_file: "{{ holdfast_package | default('') | expanduser | realpath }}"
+    holdfast_restore_file: "{{ holdfast_restore | expanduser | realpath if holdfast_restore else '' }}"
     holdfast_host: "{{ '[' ~ holdfast_address ~ ']' if ':' in holdfast_address else holdfast_address }}"
     holdfast_options: "{{ holdfast_options }}"
     holdfast_allow_downgrade: "{{ holdfast_allow_downgrade }}"
 
 - name: Check the inventory
   ansible.builtin.fail: { msg: "{{ mistakes }}" }
-  when: mistakes
+  when: mistakes != []
   vars:
     mistakes: "{{ rules | rejectattr('holds') | map(attribute='otherwise') | list }}"
     rules:
@@ -23,9 +24,14 @@
       - holds: "{{ not groups.holdfast_nodes | intersect(['ca', 'cluster']) }}"
         otherwise: No node may be named ca or cluster, because its key would replace another secret.
       - holds: "{{ holdfast_package_file is file }}"
-        otherwise: Name the file of the Debian package, with -e holdfast_package=FILE.
+        otherwise: >-
+          {{ 'There is no file ' ~ holdfast_package_file ~ '.' if holdfast_package is defined else 'No package was named.' }}
+          Name the file of the Debian package, with -e holdfast_package=FILE.
+      - holds: "{{ holdfast_restore_file == '' or holdfast_restore_file is file }}"
+        otherwise: >-
+          {{ holdfast_restore_file }} is not a file.  See "Get the backup as a file" in {{ holdfast_guides }}/restore.md.
       - holds: "{{ not holdfast_options | intersect(holdfast_reserved_options) }}"
-        otherwise: holdfast_options must not have any of {{ holdfast_reserved_options | join(', ') }}.
+        otherwise: holdfast_options must not have any of {{ holdfast_options | intersect(holdfast_reserved_options) | join(', ') }}.
       - holds: "{{ holdfast_folder | dirname not in ansible_inventory_sources | map('realpath') }}"
         otherwise: Ansible would read the secrets as an inventory.  Set holdfast_secrets to a folder elsewhere.
 
@@ -35,8 +41,9 @@
     - name: Read the package
       ansible.builtin.shell: |
         set -e
-        command -v holdfast >/dev/null || { echo "Install the package on this machine too." >&2; exit 1; }
-        [ "$(dpkg-deb --field "$package" Package)" = holdfast ] || { echo "This is another package." >&2; exit 1; }
+        command -v holdfast >/dev/null || { echo "This machine lacks the command holdfast.  Install the package here too." >&2; exit 1; }
+        name=$(dpkg-deb --field "$package" Package)
+        [ "$name" = holdfast ] || { echo "$package is the package $name, not holdfast." >&2; exit 1; }
         echo "installed $(dpkg-deb --field "$package" Version)"
         dpkg-deb --fsys-tarfile "$package" | tar -x -O ./usr/bin/holdfast | sha256sum
       environment: { package: "{{ holdfast_package_file }}" }
@@ -63,7 +70,7 @@
       retries: 60
       delay: 2
       changed_when: false
-      failed_when: holdfast_unfinished.stdout
+      failed_when: holdfast_unfinished.stdout != ''
 
     - name: Read the installed package
       ansible.builtin.shell: dpkg-query -W -f '${db:Status-Status} ${Version}\n' holdfast && sha256sum </usr/bin/holdfast
@@ -78,12 +85,19 @@
       failed_when: false
 
     - name: Look for the node's data
-      ansible.builtin.stat: { path: "/var/lib/holdfast/{{ inventory_hostname }}/log" }
+      ansible.builtin.stat: { path: "{{ holdfast_data_dir }}/log" }
       register: holdfast_data
 
     - name: Read the state of the service
       ansible.builtin.systemd: { name: holdfast }
       register: holdfast_unit
+
+    # These are the exit statuses for damaged data, and for data that the cluster does not know.
+    - name: Read the log of a node that cannot use its data
+      ansible.builtin.command: journalctl --identifier=holdfast --lines=3 --output=cat
+      register: holdfast_last_words
+      changed_when: false
+      when: holdfast_data.stat.exists and holdfast_unit.status.ExecMainStatus in ['65', '77']
 
     - name: Ask each node for its status and its members
       ansible.builtin.shell: |
@@ -111,15 +125,14 @@
   ansible.builtin.set_fact:
     holdfast_is_unused: >-
       {{ 'waiting_for' in holdfast_status if holdfast_data.stat.exists
-         else 'holdfast.conf' not in holdfast_remote or 'holdfast.conf.new' in holdfast_remote }}
+         else holdfast_restore_file != '' or 'holdfast.conf' not in holdfast_remote or 'holdfast.conf.new' in holdfast_remote }}
+    holdfast_may_be_new: "{{ holdfast_restore_file != '' or not holdfast_local or 'new-cluster' in holdfast_local }}"
 
-# Only in a new cluster may a node start without data.  The file new-cluster is made with the secrets, and deleted
+# Only in a new cluster may the nodes start without data.  The file new-cluster is made with the secrets, and deleted
 # once the cluster has served.  So it tells new machines from machines that have lost everything.
 - name: Note what the cluster needs
   ansible.builtin.set_fact:
-    holdfast_is_new: >-
-      {{ (not holdfast_local or 'new-cluster' in holdfast_local)
-         and holdfast_node_vars | map(attribute='holdfast_is_unused') is all }}
+    holdfast_is_new: "{{ holdfast_may_be_new and holdfast_node_vars | map(attribute='holdfast_is_unused') is all }}"
     holdfast_leader: "{{ leaders | map(attribute='inventory_hostname') | first | default('') }}"
   vars:
     leaders: "{{ holdfast_node_vars | selectattr('holdfast_status') | selectattr('holdfast_status.state', 'eq', 'leader') | list }}"

@@ -9,6 +9,11 @@ holdfast_hosts: "{{ holdfast_node_vars | map(attribute='holdfast_host') | list }
 holdfast_peers: "{{ holdfast_hosts | map('regex_replace', '$', ':9001') | list }}"
 holdfast_endpoints: "https://{{ holdfast_hosts | map('regex_replace', '$', ':8001') | join(',') }}"
 
+holdfast_data_dir: /var/lib/holdfast/{{ inventory_hostname }}
+holdfast_retire_data: mv -T {{ holdfast_data_dir | quote }} {{ holdfast_data_dir | quote }}.$(date +%s).retired
+# Whether holdfast.conf.j2 is for a member that replaces its former self.
+holdfast_rejoins: false
+
 # The options that the playbook sets itself, or that contradict its own.
 holdfast_reserved_options:
   [id, http-addr, raft-addr, peers, data-dir, cluster-key-file, tls-cert, tls-key, auth, root-token-file,
