@@ -27,7 +27,11 @@ def der(tag, content):
 def security_flags(node):
     path = node.cluster.path
     return [
-        *(f"--{port}-{kind}={path(f'node.{end}')}" for port in ("tls", "peer") for kind, end in (("cert", "crt"), ("key", "key"))),
+        *(
+            f"--{port}-{kind}={path(f'node.{end}')}"
+            for port in ("tls", "peer")
+            for kind, end in (("cert", "crt"), ("key", "key"))
+        ),
         f"--peer-ca={path('ca.crt')}",
         f"--tls-client-ca={path('spiffe/ca.crt')}",
         f"--root-token-file={root_file(node.cluster)}",
@@ -97,7 +101,16 @@ class CertificateNames(unittest.TestCase):
         self.assertEqual(self.grpc(self.certificate(APP), "DeleteRange", ROOT), OK)
 
     def test_an_ambiguous_or_malformed_uri_is_no_identity(self):
-        for uris in (APP, OTHER_SCHEME), (APP, APP), ("", APP), (APP + "\0.evil",), (LONGEST + "x",), ("root",), ("",), ():
+        for uris in (
+            (APP, OTHER_SCHEME),
+            (APP, APP),
+            ("", APP),
+            (APP + "\0.evil",),
+            (LONGEST + "x",),
+            ("root",),
+            ("",),
+            (),
+        ):
             with self.subTest(uris):
                 self.assert_refused(self.certificate(*uris, host="plain"), NO_USER)
 
