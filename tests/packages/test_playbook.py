@@ -215,7 +215,6 @@ class Playbook(PlaybookTest):
         )
         self.operator.paste("holdfast put app/greeting hello")
         get = "holdfast get app/greeting --token-file ~/app.token"
-        self.expect_refusal("A restore needs nodes without data", f"-e holdfast_restore={PACKAGE}")
 
         self.machines.pop(0).destroy()
         self.operator.paste(DISCONNECT)
@@ -239,6 +238,16 @@ class Playbook(PlaybookTest):
         self.restore()
         self.assertEqual(self.operator.paste(f"{get} --cacert ~/old.crt"), "hello\n")
         self.assertFalse(self.machines[0].succeeds("ls /var/cache/holdfast.*"))
+
+        # A restore onto the same machines, as after a mistake.
+        self.operator.paste("holdfast put app/greeting mistake")
+        refusal = self.expect_refusal("A restore needs nodes without data", f"-e holdfast_restore={PACKAGE}")
+        commands = sorted(set(re.findall(r'"(sudo systemctl stop [^"]+)"', refusal)))
+        self.assertEqual(len(commands), 3)
+        for machine, command in zip(self.machines, commands):
+            machine.paste(command)
+        self.restore()
+        self.assertEqual(self.operator.paste(get), "hello\n")
 
     def test_it_can_be_interrupted_and_never_stops_a_second_node(self):
         # Names stand for a loopback address on their own machine.  The last address has a typing error at first.
@@ -294,7 +303,7 @@ class Playbook(PlaybookTest):
         self.play()
         self.expect_refusal("without --limit", "--limit=node1")
         self.assertIn("needs a group", self.operator.run(PLAYBOOK.replace("cluster.yml", "misspelt.yml")).stdout)
-        self.expect_refusal("must not have any of data-dir.", """-e '{"holdfast_options": {"data-dir": "/srv"}}'""")
+        self.expect_refusal("must not have data-dir.", """-e '{"holdfast_options": {"data-dir": "/srv"}}'""")
 
         self.operator.exports = ENTER
         self.operator.paste("rm -r ~/cluster-secrets")

@@ -2,10 +2,11 @@
 
 - name: Check that a restore finds no data
   ansible.builtin.fail:
-    msg: >-
-      Nothing was changed.  A restore needs nodes without data, but {{ inventory_hostname }} has some in {{ holdfast_data_dir }}.
-      If the restored cluster serves already, leave out holdfast_restore.
-      Otherwise see "Start over" in {{ holdfast_guides }}/production-cluster.md.
+    msg:
+      - Nothing was changed.  A restore needs nodes without data, but {{ inventory_hostname }} has some in {{ holdfast_data_dir }}.
+      - If the restored cluster serves already, leave out holdfast_restore.
+      - Otherwise keep the secrets and the backups.  Run this command on the node's machine, and then the playbook.
+      - sudo systemctl stop holdfast && sudo {{ holdfast_retire_data }}
   when: holdfast_restore_file != '' and holdfast_is_node and not holdfast_is_unused
 
 - name: Check that the secrets are those of the machines

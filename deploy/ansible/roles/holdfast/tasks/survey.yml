@@ -31,7 +31,7 @@
         otherwise: >-
           {{ holdfast_restore_file }} is not a file.  See "Get the backup as a file" in {{ holdfast_guides }}/restore.md.
       - holds: "{{ not holdfast_options | intersect(holdfast_reserved_options) }}"
-        otherwise: holdfast_options must not have any of {{ holdfast_options | intersect(holdfast_reserved_options) | join(', ') }}.
+        otherwise: holdfast_options must not have {{ holdfast_options | intersect(holdfast_reserved_options) | join(', ') }}.
       - holds: "{{ holdfast_folder | dirname not in ansible_inventory_sources | map('realpath') }}"
         otherwise: Ansible would read the secrets as an inventory.  Set holdfast_secrets to a folder elsewhere.
 
