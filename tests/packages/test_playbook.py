@@ -216,6 +216,11 @@ class Playbook(PlaybookTest):
         self.operator.paste("holdfast put app/greeting hello")
         get = "holdfast get app/greeting --token-file ~/app.token"
 
+        # The node runs, but not on the data directory that the playbook knows.
+        self.nodes[0].paste("sudo mv /var/lib/holdfast/node1 /var/lib/holdfast/elsewhere")
+        self.expect_refusal("the leader hears from that member")
+        self.assertIn("node1 has some", self.expect_refusal("A restore needs", f"-e holdfast_restore={PACKAGE}"))
+
         self.machines.pop(0).destroy()
         self.operator.paste(DISCONNECT)
         self.expect_refusal("UNREACHABLE", """-e '{"holdfast_options": {"quota": "1GiB"}}'""")

@@ -48,16 +48,21 @@
     - name: Start the node of the new cluster, and wait until it answers
       ansible.builtin.shell: |
         set -e
+        export HOLDFAST_ENDPOINTS=https://{{ holdfast_host | quote }}:8001
         systemctl daemon-reload
+        before=$(holdfast status --only-endpoints --output=json 2>/dev/null) || before=waiting_for
         systemctl stop holdfast
         {% if holdfast_restore_file %}
         trap 'rm /var/cache/holdfast.backup' EXIT
-        [ ! -e {{ holdfast_data_dir | quote }} ] || {{ holdfast_retire_data }}
-        holdfast restore /var/cache/holdfast.backup --config=/etc/holdfast/holdfast.conf
+        # The cluster of an earlier attempt may have begun to serve since the survey.
+        case $before in *waiting_for*)
+            [ ! -e {{ holdfast_data_dir | quote }} ] || {{ holdfast_retire_data }}
+            holdfast restore /var/cache/holdfast.backup --config=/etc/holdfast/holdfast.conf
+        esac
         {% endif %}
         systemctl enable --now --no-block holdfast
         for attempt in $(seq 20); do
-            holdfast status --only-endpoints --endpoints=https://{{ holdfast_host | quote }}:8001 && exit
+            holdfast status --only-endpoints && exit
             sleep 1
         done
         exit 1

@@ -74,6 +74,15 @@
       - sudo {{ holdfast_retire_data }}
   when: holdfast_last_words is not skipped
 
+- name: Check that a member without data does not run elsewhere
+  ansible.builtin.fail:
+    msg: >-
+      Nothing was changed.  The machine of {{ inventory_hostname }} has no data in {{ holdfast_data_dir }}, but the leader hears from that member.
+      Check its address in the inventory.  The playbook does not support another data-dir.
+  vars:
+    member: "{{ hostvars[holdfast_leader].holdfast_members | selectattr('name', 'eq', inventory_hostname) | first }}"
+  when: holdfast_is_node and not holdfast_is_new and not holdfast_data.stat.exists and member.health != 'down'
+
 - name: Check that the folder has the secrets of each node
   ansible.builtin.fail:
     msg: >-

@@ -124,7 +124,7 @@
 - name: Note whether this node can have served
   ansible.builtin.set_fact:
     holdfast_is_unused: >-
-      {{ 'waiting_for' in holdfast_status if holdfast_data.stat.exists
+      {{ 'waiting_for' in holdfast_status if holdfast_data.stat.exists or holdfast_status != {}
          else holdfast_restore_file != '' or 'holdfast.conf' not in holdfast_remote or 'holdfast.conf.new' in holdfast_remote }}
     holdfast_may_be_new: "{{ holdfast_restore_file != '' or not holdfast_local or 'new-cluster' in holdfast_local }}"
 
