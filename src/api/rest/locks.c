@@ -127,7 +127,8 @@ static void reply_locked(struct call *call)
     if (failure.has_holder)
         failure.holder = call->op.get.item.value;
     bool has_waited = call->parameters.wait_ms != 0 || is_resumed(call);
-    if (lock->has_lost_place)
+    /* A retry also finds its lease gone if the first attempt was refused. */
+    if (lock->has_lost_place && !(call->replayed && failure.has_holder))
         problem_set(&problem, ERR_LOCK_HELD,
                     "begin again, without ?resume= and with a new Idempotency-Key",
                     "this request has lost its place in the queue, because its lease has ended or "
