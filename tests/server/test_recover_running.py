@@ -154,6 +154,7 @@ class Pods(PodTest):
         lost.kill()
         survivor.start()
         self.lose_volumes([lost])
+        wait_leaderless(survivor)  # A node that starts during a request pauses, whatever its answer would be.
         expect_refusal(survivor, f"{witness.name} at {witness.host}:{witness.raft_port} has data")
         expect_refusal(witness, "a witness stores no data")
         self.assertEqual(recover(lost, "--yes").returncode, 2)
