@@ -10,17 +10,21 @@ from pods import DOMAIN, Pod, PodTest
 
 from support import advice, ram_disk
 from support.cluster import Cluster, ask, main, wait_for
-from support.commands import run
+from support.commands import run, run_on_terminal
 from support.members import Joiner, settle, wait_members
+from support.snapshots import compacted_beyond
 from support.witness import wait_redundant
 
 setUpModule = ram_disk.use_in_module
 
 
+def command(node):
+    """Has no more settings than kubectl exec gives it."""
+    return "recover", "--running", f"--data-dir={os.path.dirname(node.data)}", f"--id={node.name}"
+
+
 def recover(node, *flags):
-    """Gives the command no more settings than kubectl exec gives it."""
-    where = f"--data-dir={os.path.dirname(node.data)}", f"--id={node.name}"
-    return run("recover", "--running", *where, *flags, input="")
+    return run(*command(node), *flags, input="")
 
 
 def wait_leaderless(node):
@@ -87,6 +91,20 @@ class LivingMembers(unittest.TestCase):
             old.kill()
         self.node.start("--peers=" + ",".join(other.raft_addr for other in self.others))
         self.expect_silence_to_refuse()
+
+
+class LostState(unittest.TestCase):
+    def test_a_node_that_has_lost_the_list_of_members_refuses(self):
+        with Cluster(3, "--log-keep=5", "--flush-interval=100ms") as cluster:
+            *others, node = settle(cluster)
+            wait_for("the log has dropped the members", lambda: node.put("k", b"v") and compacted_beyond(node, 20))
+            node.kill()
+            os.remove(os.path.join(node.data, "state", "data.mdb"))
+            for other in others:
+                other.pause()
+            node.start()
+            wait_leaderless(node)
+            expect_refusal(node, "it does not know the members")
 
 
 class LostMembers(unittest.TestCase):
@@ -164,7 +182,10 @@ class Pods(PodTest):
         self.lose_volumes([witness])
         expect_refusal(survivor, f"{added.host}:{added.raft_port} does not answer")
         added.start()
-        wait_for("an unconfirmed recovery changes nothing", lambda: "again with --yes" in recover(survivor).stderr)
+        wait_for(
+            "no question lets the members' answers grow old",
+            lambda: "again with --yes" in run_on_terminal(*command(survivor), typed="yes\n")[1],
+        )
         wait_for("it is recovered", lambda: recover(survivor, "--yes").returncode == 0)
         for pod in *pods, added:
             wait_for(f"{pod.name} votes", pod.votes, every=0.1)

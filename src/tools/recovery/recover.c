@@ -78,29 +78,29 @@ static void explain(const struct recovery *r)
                r->applied + 1, r->last);
     if (r->lost > 0)
         printf("%" PRIu64 " later %s LOST.\n", r->lost, r->lost == 1 ? "entry IS" : "entries ARE");
-    else if (r->log_fault.text[0] != '\0')
-        puts("The log cannot tell how many later entries are lost.");
     if (r->log_fault.text[0] != '\0')
-        puts("Lost entries may have changed access: AUTHENTICATION MAY BE OFF, and revoked tokens\n"
+        puts("The damaged log may not show all lost entries, nor that this node was fenced.\n"
+             "Lost entries may have changed access: AUTHENTICATION MAY BE OFF, and revoked tokens\n"
              "and passwords may work again.  Check that before clients can reach the node.");
     printf("Anything that was acknowledged after entry %" PRIu64 " IS LOST.\n"
            "If several nodes survive, recover the one whose data ends at the highest term, and of\n"
            "those at the highest entry.\n\n"
            "This node will be the only member of a new cluster, which refuses the members of the\n"
            "old one.  Move their data directories aside, and keep them until you have checked the\n"
-           "result.  An old member without a leader stops when it finds this node at its old\n"
-           "address.\n\n"
+           "result.  An old member without a leader stops serving when it finds this node at its\n"
+           "old address.\n\n"
            "The revision jumps ahead and the history ends, so that watchers list their keys "
            "again.\n",
            r->last);
 }
 
-static bool ask_confirmation(bool yes)
+static bool ask_confirmation(const struct new_cluster_flags *flags)
 {
     char answer[16] = "";
-    if (yes)
+    if (flags->yes)
         return true;
-    if (!isatty(STDIN_FILENO))
+    /* With --running, the members could get their data back while the operator thinks. */
+    if (flags->running || !isatty(STDIN_FILENO))
         return print_failure("nothing was changed; run it again with --yes to confirm");
     fputs("\nType yes to continue: ", stdout);
     fflush(stdout);
@@ -132,7 +132,7 @@ static bool confirm(void *arg, const struct recovery *found)
     const struct raft_position last = { .index = found->last, .term = found->last_term };
     doctor_advise_on_backup(last, dialogue->backup_end, backup);
     printf("\nBefore you give up any writes, note that %s\n", backup);
-    dialogue->confirmed = ask_confirmation(dialogue->flags->yes);
+    dialogue->confirmed = ask_confirmation(dialogue->flags);
     return dialogue->confirmed;
 }
 

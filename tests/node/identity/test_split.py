@@ -123,6 +123,11 @@ class Split(unittest.TestCase):
             self.assertEqual(refused.returncode, 2)
             self.assertRegex(refused.stderr, f"(?s)this node is fenced.*--join={first.raft_addr}")
 
+            log = os.path.join(second.data, "log", "data.mdb")
+            os.rename(log, log + ".kept")
+            self.assertIn("nor that this node was fenced", run("recover", *alone(second), input="").stdout)
+            os.rename(log + ".kept", log)
+
             first.kill()
             self.assertRegex(advice.paste(advice.quoted(refused.stderr)[-1]).stdout, "^resumed")
             recover(second)
