@@ -50,11 +50,14 @@
         set -e
         export HOLDFAST_ENDPOINTS=https://{{ holdfast_host | quote }}:8001
         systemctl daemon-reload
-        before=$(holdfast status --only-endpoints --output=json 2>/dev/null) || before=waiting_for
-        systemctl stop holdfast
         {% if holdfast_restore_file %}
         trap 'rm /var/cache/holdfast.backup' EXIT
-        # The cluster of an earlier attempt may have begun to serve since the survey.
+        # The cluster of an earlier attempt may have begun to serve since the survey.  So a node with data must answer.
+        before=waiting_for
+        [ ! -e {{ holdfast_data_dir | quote }}/log ] || before=$(holdfast status --only-endpoints --output=json)
+        {% endif %}
+        systemctl stop holdfast
+        {% if holdfast_restore_file %}
         case $before in *waiting_for*)
             [ ! -e {{ holdfast_data_dir | quote }} ] || {{ holdfast_retire_data }}
             holdfast restore /var/cache/holdfast.backup --config=/etc/holdfast/holdfast.conf
