@@ -126,17 +126,15 @@ static void reply_locked(struct call *call)
     failure.has_holder = call->op.type == OP_GET && call->op.err == OK;
     if (failure.has_holder)
         failure.holder = call->op.get.item.value;
-    bool has_waited = call->parameters.wait_ms != 0 || is_resumed(call);
     /* A retry also finds its lease gone if the first attempt was refused. */
-    if (lock->has_lost_place && !(call->replayed && failure.has_holder))
-        problem_set(&problem, ERR_LOCK_HELD,
-                    "begin again, without ?resume= and with a new Idempotency-Key",
-                    "this request has lost its place in the queue, because its lease has ended or "
-                    "its key was deleted");
-    else
-        problem_set(&problem, ERR_LOCK_HELD,
-                    has_waited ? "wait for it again" : "wait for it with ?wait=30s",
-                    "another client holds the lock, or is ahead in the queue");
+    bool has_lost_place = lock->has_lost_place && !(call->replayed && failure.has_holder);
+    problem_set(&problem, ERR_LOCK_HELD,
+                has_lost_place || call->parameters.wait_ms != 0 || is_resumed(call)
+                    ? "begin again, without any ?resume= or Idempotency-Key of this request"
+                    : "wait for it with ?wait=30s",
+                has_lost_place ? "this request has lost its place in the queue, because its lease "
+                                 "has ended or its key was deleted"
+                               : "another client holds the lock, or is ahead in the queue");
     call_fail_with(call, &failure);
 }
 

@@ -113,6 +113,8 @@ class Repetitions(SharedCluster):
         ask(nodes[0], "DELETE", f"/leases/{responses[0]['lease']}")
         self.assertEqual(ask(nodes[1], *request).status, 409)
         self.assertFalse(ask(nodes[1], "GET", "/locks/q").json()["held"])
+        ask(nodes[0], "POST", "/locks/q?ttl=1h")
+        self.assertIn("Idempotency-Key", ask(nodes[1], *request).json()["error"]["hint"], "a mere retry never waits")
 
 
 class SeparateClusters(unittest.TestCase):
