@@ -27,8 +27,7 @@ static void stop(struct node *node, const char *what)
     refusal_set(
         &refusal, REFUSED_REPLACED,
         "%.512s: this is an old copy of the data directory, the disk has lost writes, or a clone "
-        "has run as this member; it must not vote again: keep the directory, and unless the member "
-        "runs elsewhere, replace it",
+        "has run as this member; it must not vote again, but keep the directory",
         what);
     node->host.refused(node->host.arg, &refusal);
 }

@@ -251,11 +251,10 @@ void server_refused(const struct process *process, const struct refusal *refusal
     if (refusal->kind == REFUSED_DUPLICATE)
         panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", refusal->why.text);
     advise_new_volume(process);
-    log_and_free_command(
-        process->options.witness
-            ? "run this to replace the witness"
-            : "to rejoin the cluster and fetch all data from the other members, run this",
-        server_rejoin_command(process, by, process->options.id));
+    log_and_free_command(process->options.witness
+                             ? "unless the witness runs elsewhere, run this to replace it"
+                             : "unless this member runs elsewhere, run this to rejoin the cluster",
+                         server_rejoin_command(process, by, process->options.id));
     panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", refusal->why.text);
 }
 
