@@ -8,7 +8,7 @@ import unittest
 
 from support.auth import ROOT, make_token, root_file
 from support.cluster import PATIENT, Connection, main
-from support.commands import output_of
+from support.commands import output_of, run
 from support.etcd_auth import DENIED, NO_USER, OK, add_user, by_grpc
 from support.secure_cluster import SecureCluster
 
@@ -94,7 +94,9 @@ class CertificateNames(unittest.TestCase):
 
     def test_a_common_name_takes_precedence(self):
         self.assert_identity(self.certificate(APP, subject="/CN=plain"), "plain")
-        self.assert_refused(self.certificate(APP, subject="/CN=unknown"), DENIED)
+        unknown = self.certificate(APP, subject="/CN=unknown")
+        self.assert_refused(unknown, DENIED)
+        self.assertIn("common name", self.rest(unknown, "GET", "/auth/whoami").json()["error"]["hint"])
         self.assert_refused(self.certificate(APP, subject="/CN=plain/CN=reader"), NO_USER)
 
     def test_a_token_takes_precedence(self):
@@ -131,7 +133,9 @@ class CertificateNames(unittest.TestCase):
         target = f"--endpoints=https://127.0.0.1:{self.node.http_port}", f"--cacert={path('ca.crt')}"
         as_root = *target, f"--token-file={root_file(self.cluster)}"
         tls = self.certificate(name)
-        output_of("token", "create", name, "--role=reader", "--certificate", *as_root)
+        for identity, can_be_issued in (name, False), ("reports", True):
+            created = run("token", "create", identity, "--role=reader", "--certificate", *as_root)
+            self.assertEqual((created.returncode, "holdfast cert issue" in created.stderr), (0, can_be_issued))
         shown = output_of("whoami", f"--cert={path('client.crt')}", f"--key={path('client.key')}", *target)
         self.assertIn(f"{name} (certificate)", shown)
         output_of("token", "delete", name, *as_root)

@@ -75,10 +75,13 @@ static bool refuse_credential(struct call *call, const char *why, struct problem
                                      problem);
     if (wait_ms == 0)
         admission_count_failure(admission, address, now_ms);
-    return problem_set(problem, ERR_UNAUTHENTICATED,
-                       "check the token for a typing error; if it has expired or been deleted, ask "
-                       "an administrator for a new one",
-                       "%s", why);
+    return problem_set(
+        problem, ERR_UNAUTHENTICATED,
+        call->op.credential.kind == CREDENTIAL_CERTIFICATE
+            ? "an identity must have the certificate's common name or, if it has none, its only URI"
+            : "check the token for a typing error; if it has expired or been deleted, ask "
+              "an administrator for a new one",
+        "%s", why);
 }
 
 static bool lacks_credential(const struct call *call)

@@ -4,6 +4,7 @@
  * app/, write=app/a covers one key, and admin:members allows membership changes.  Permissions are
  * printed in the same form. */
 #include <base/config/command_line.h>
+#include <base/config/values.h>
 #include <base/encoding/json_tree.h>
 #include <base/limits.h>
 #include <base/os/secret_file.h>
@@ -198,14 +199,16 @@ static void print_secret(const struct client_flags *flags, const struct holdfast
     const char *secret = tree_text(json, "token");
     const char *name = CELL(json, "name"), *roles = CELL(json, "roles");
     const char *expires = CELL(json, "expires");
+    char issued[NODE_NAME_MAX + 1];
+    struct error_text why;
     if (flags->certificate)
-        fprintf(stderr,
-                "%s is identified by its client certificate, with the role %s\n"
-                "  holdfast cert issue %s\n",
-                name, roles, name);
+        fprintf(stderr, "%s is identified by its client certificate, with the role %s\n", name,
+                roles);
     else
         fprintf(stderr, "%s: role %s, %s%s; the token is shown only this once\n", name, roles,
                 expires[0] != '\0' ? "valid until " : "does not expire", expires);
+    if (flags->certificate && value_name(name, issued, &why))
+        fprintf(stderr, "  holdfast cert issue %s\n", issued);
     if (secret != NULL)
         puts(secret);
     cJSON_Delete(json);
