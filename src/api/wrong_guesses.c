@@ -30,7 +30,8 @@ static const struct guess paths[] = {
     { "expire setex ttl", TTL_HINT },
     { "subscribe publish", WATCH_HINT },
     { "session", LOCK_HINT },
-    { "agent catalog machines members nodes", "GET /cluster/info lists the members" },
+    { "agent machines members nodes", "GET /cluster/info lists the members" },
+    { "catalog", "each service puts a key with ?ttl=, and GET /kv?prefix= lists them" },
     { "ping", "use GET /health" },
 };
 

@@ -305,7 +305,8 @@ static bool check_combination(const struct seen *seen, size_t body_max, struct h
     /* A request without a length has no body.  That is fine for a POST, but a PUT would store an
      * empty value by mistake. */
     if (head->method == HTTP_PUT && !seen->length && !seen->coding)
-        return rejection_set(rejection, 411, "length_required", "PUT needs a Content-Length");
+        return rejection_set(rejection, 411, "length_required",
+                             "PUT needs a Content-Length; for an empty body, use curl -d ''");
     if (head->content_length > body_max)
         return rejection_set(rejection, 413, "too_large", "the body is limited to %zu bytes",
                              body_max);

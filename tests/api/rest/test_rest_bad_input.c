@@ -355,6 +355,7 @@ TEST(the_requests_of_other_stores_get_a_hint)
         /* Consul */
         { "GET", "/v1/kv/a", "", "/kv/{key}" },
         { "GET", "/v1/status/leader", "", "no version" },
+        { "GET", "/v1/catalog/services", "", "each service" },
         { "PUT", "/v1/session/create", "", "/leases" },
         { "GET", "/kv/app/?recurse", "", "/kv?prefix=" },
         { "GET", "/kv/app/?keys", "", "&keys_only" },
