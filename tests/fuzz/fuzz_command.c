@@ -133,7 +133,6 @@ static void fuzz_command(struct slice bytes)
     FUZZ_MUST(slice_equal(blob_slice(again), command_body(bytes)));
     FUZZ_MUST(command_is_readonly(bytes) == readonly);
     FUZZ_MUST(command_must_be_ready(bytes) == command.must_be_ready);
-    FUZZ_MUST(command_has_idempotency_key(bytes) == (command.idempotency.key.size > 0));
     if (idempotency_is_given(&command.idempotency)) {
         struct blob *idempotency =
             command_encode_idempotent(&command.idempotency, blob_slice(again));

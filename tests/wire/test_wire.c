@@ -361,8 +361,6 @@ TEST(each_part_of_the_header_is_set_without_changing_the_other)
     struct command back;
     expect_slice(blob_slice(one), blob_slice(other));
     expect_slice(command_body(blob_slice(one)), blob_slice(body));
-    ck_assert(command_has_idempotency_key(blob_slice(one)) &&
-              !command_has_idempotency_key(blob_slice(body)));
     ck_assert_int_eq(command_decode(blob_slice(one), ops_out, &back), OK);
     ck_assert(back.as == 5 && back.generation == 3 && !back.vouched && back.n == SAMPLE_TXN + 1);
     ck_assert(back.idempotency.fingerprint == 7 && back.idempotency.window_ms == 1000);

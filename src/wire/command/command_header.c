@@ -139,10 +139,3 @@ bool command_uses_keys(struct slice command)
            command_has_type(command, COMMAND_END_LEASE) ||
            command_has_type(command, COMMAND_KEEP_LEASE);
 }
-
-bool command_has_idempotency_key(struct slice command)
-{
-    struct command_header header;
-    command_split(command, &header);
-    return header.idempotency.key.size > 0;
-}

@@ -29,6 +29,5 @@ bool command_uses_keys(struct slice command);
 /* Returns a copy of the command with `idempotency` in its header, or NULL if `idempotency` is
  * invalid.  The copy may be larger than COMMAND_SIZE_MAX. */
 struct blob *command_encode_idempotent(const struct idempotency *idempotency, struct slice command);
-bool command_has_idempotency_key(struct slice command);
 
 #endif

@@ -162,10 +162,18 @@ static struct blob *random_limits(struct world *world)
                                  one_in(world, 3) ? quota : 0);
 }
 
+static bool has_idempotency_key(const struct blob *payload)
+{
+    static struct kv_op decoded[PROGRAM_OPS_MAX];
+    struct command command;
+    return command_decode(blob_slice(payload), decoded, &command) == OK &&
+           command.idempotency.key.size > 0;
+}
+
 static struct blob *next_command(struct world *world)
 {
     struct blob *earlier = world->log[random_below(&world->random, world->last + 1)].payload;
-    if (earlier != NULL && command_has_idempotency_key(blob_slice(earlier)) && one_in(world, 2))
+    if (earlier != NULL && has_idempotency_key(earlier) && one_in(world, 2))
         return blob_ref(earlier);
     if (one_in(world, 100))
         return NULL;
