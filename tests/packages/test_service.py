@@ -136,6 +136,18 @@ class Cluster(MachineTest):
         node.follow("docs/operations/members.md", "Bring back the node of a service")
         self.check_service(node)
 
+    def test_the_guide_recovers_from_a_lost_majority(self):
+        self.start()
+        self.operator.paste("holdfast put survives yes")
+        self.operator.paste("holdfast get survives --endpoints=https://10.0.0.1:8001 --only-endpoints")
+        for node in self.nodes:
+            node.paste("sudo systemctl stop holdfast")
+        self.nodes[0].follow("docs/operations/lost-majority.md", "Recover the nodes of a service")
+        for node, name in zip(self.nodes[1:], ("node2", "node3")):
+            node.follow("docs/operations/members.md", "Bring back the node of a service", replace={"node3": name})
+        self.check_service(self.nodes[2])
+        self.assertEqual(self.operator.paste("holdfast get survives"), "yes\n")
+
     def check_service(self, node):
         self.operator.wait_whole()
         self.assertEqual([node.show("ActiveState"), node.paste("ps -o user= -C holdfast")], ["active", "holdfast\n"])

@@ -183,6 +183,12 @@ class Containers(unittest.TestCase):
         paste("etcdctl --endpoints=localhost:8003 put greeting moved")
         self.assert_each_node_has("moved")
 
+        self.host.follow(PAGE, "Replace a lost volume")
+        repeat("holdfast member list | grep -E '^node3 .* (voter|leader) .* ok '")
+        self.assert_each_node_has("moved")
+        self.compose("up -d")
+        self.assert_each_node_has("moved")
+
 
 if __name__ == "__main__":
     enter_namespaces()
