@@ -22,8 +22,8 @@ void append_refuse(struct raft *r, const struct raft_msg *msg);
  * the entry that precedes them. */
 void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_entry *entries);
 
-/* Both functions adopt the leader's commit index, provided that this server's log has the entry at
- * that index.  Only a heartbeat gets a reply. */
+/* on_commit and on_heartbeat adopt the leader's commit index, provided that this server's log has
+ * the entry at that index.  Only a heartbeat gets a reply. */
 void on_commit(struct raft *r, const struct raft_msg *msg);
 void on_heartbeat(struct raft *r, const struct raft_msg *msg);
 
