@@ -6,6 +6,7 @@
 #include <base/config/command_line.h>
 #include <base/config/values.h>
 #include <base/encoding/json_tree.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/os/secret_file.h>
 #include <base/slice.h>
