@@ -189,18 +189,13 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
     }
-    bool deposed = r->role == RAFT_LEADER && msg->term > r->term;
     if (msg->term > r->term && !adopt_higher_term(r, msg, 0))
         return;
     bool granted = msg->term == r->term && may_vote(r, msg->from) && up_to_date(r, msg);
-    if (granted)
+    if (granted) {
         r->vote = msg->from;
-    /* After voting, or losing the leadership to the candidate's higher term, restart the election
-     * timer.  An early campaign by this server would depose the winner.  The winner emerges only
-     * after the voters have written their votes to disk, so use the longer kind of timeout,
-     * WAIT_FOR_VOTES (paper §5.6). */
-    if (granted || deposed)
         election_timer_reset(r, WAIT_FOR_VOTES);
+    }
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 0);
     struct raft_msg *reply = raft_message(r, RAFT_VOTE_REPLY, msg->from);
     reply->vote_reply.granted = granted;

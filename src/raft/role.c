@@ -58,10 +58,10 @@ static void set_term(struct raft *r, raft_term term)
  * keep all other servers from campaigning. */
 void become_follower(struct raft *r, raft_term term, raft_id leader)
 {
-    bool led = r->role == RAFT_LEADER;
-    if (led && term > r->term)
+    bool led = r->role == RAFT_LEADER, is_new_term = term > r->term;
+    if (led && is_new_term)
         raft_emit(r, RAFT_TRACE_STEP_DOWN, RAFT_STEP_DOWN_TERM, term, 0, 0);
-    if (term > r->term)
+    if (is_new_term)
         set_term(r, term);
     memset(r->granted, 0, sizeof r->granted);
     set_role(r, RAFT_FOLLOWER, leader);
@@ -71,6 +71,10 @@ void become_follower(struct raft *r, raft_term term, raft_id leader)
         /* The election timer did not run while this server was the leader. */
         election_timer_reset(r, WAIT_FOR_NETWORK);
     }
+    /* The new term's election ends only after the voters have written their votes to disk (paper
+     * §5.6).  An earlier campaign would depose the winner, who could then do the same. */
+    if (is_new_term && leader == 0)
+        r->timer.wait = WAIT_FOR_VOTES;
 }
 
 /* Implements "If RPC request or response contains term T > currentTerm: set currentTerm = T,

@@ -318,6 +318,30 @@ TEST(a_deposed_leader_waits_for_the_election_even_if_it_refuses_its_vote)
     fixture_fini(&f);
 }
 
+TEST(a_leader_that_is_deposed_by_a_reply_waits_for_the_election)
+{
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 1, 0, 0, TERMS(1));
+    fixture_become_leader(&f);
+    measure(0, 2000);
+    fixture_recv(&f, (struct raft_msg){ .type = RAFT_HEARTBEAT_REPLY, .from = 2, .term = 3 },
+                 NO_TERMS);
+    must_wait(4000, 8000);
+    fixture_fini(&f);
+}
+
+TEST(a_follower_waits_for_an_election_in_which_it_has_refused_its_vote)
+{
+    setup(3, 1, 0, TERMS(1, 1));
+    measure(0, 2000);
+    fixture_heartbeat(&f, 2, 1, 0, 0, 1);
+    fixture_tick(&f, 100);
+    fixture_vote(&f, 3, 2, 1, 1);
+    ck_assert(!SENT(RAFT_VOTE_REPLY, 3)->vote_reply.granted);
+    must_wait(3900, 7900);
+    fixture_fini(&f);
+}
+
 TEST(latencies_stretch_the_timers_but_not_the_promise)
 {
     setup(3, 1, 0, TERMS(1));

@@ -23,7 +23,7 @@ else
 fi
 
 # These seeds have failed once.
-for seed in 4414 74602 607864772; do
+for seed in 4414 74602 607864772 1170480861; do
     "$sim" --tier 1 --seed $seed
 done
 for seed in 6192 6399 9163 24816 43057 45829 1000000095 1000005696 1000008896 1000015505 \
