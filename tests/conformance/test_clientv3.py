@@ -20,6 +20,7 @@ NEEDS_ITS_OWN_NODES = (
     r"clus\w*\.(Members|WaitLeader)",  # it stops, cuts off or inspects a certain member
     r"SingleNode",  # its twin, MultiNode, differs only in this
     r"WithSerializable",  # it expects a stale read to see the client's own write
+    r"endpoints\.NewManager",  # the same, because the manager's reads are stale
     r"DeepEqual\(lkvResp, cResp\)",  # it expects two responses to have the same member id
 )
 
