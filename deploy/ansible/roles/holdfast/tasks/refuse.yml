@@ -70,8 +70,8 @@
     msg:
       - Nothing was changed.  {{ inventory_hostname }} has exited with status {{ holdfast_unit.status.ExecMainStatus }}, and has logged this.
       - "{{ holdfast_last_words.stdout_lines }}"
-      - If a clone of this machine runs, stop the clone, and start this node.
-      - Otherwise let it fetch the data from the others.  Run this command on its machine, and then the playbook.
+      - If a clone of this machine runs, stop the clone first.
+      - Let this node fetch the data from the others.  Run this command on its machine, and then the playbook.
       - sudo {{ holdfast_retire_data }}
   when: holdfast_last_words is not skipped
 
