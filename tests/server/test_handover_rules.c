@@ -111,12 +111,6 @@ TEST(a_recovery_is_allowed_if_all_other_nodes_wait_without_data)
     ck_recovery(round_of_members("McjjM2"), "");
 }
 
-TEST(a_node_that_knows_no_members_refuses_a_recovery)
-{
-    struct error_text why;
-    ck_assert(!discovery_allows_recovery(&survivor, NULL, 0, round_of_members("Mje"), &why));
-}
-
 TEST(any_member_or_listed_node_that_may_have_data_stops_a_recovery)
 {
     ck_recovery(round_of_members("Mmj"), "witness at node1:1 has data");

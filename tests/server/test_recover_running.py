@@ -104,7 +104,8 @@ class LostState(unittest.TestCase):
                 other.pause()
             node.start()
             wait_leaderless(node)
-            expect_refusal(node, "it does not know the members")
+            error = expect_refusal(node, "it does not know the members")
+            self.assertNotIn("Start every other member without its data", error)
 
 
 class LostMembers(unittest.TestCase):

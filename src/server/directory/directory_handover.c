@@ -41,11 +41,9 @@ bool directory_handover_answer(const struct process *process, const char *refusa
     return false;
 }
 
-static void ask_members(struct process *process)
+static void ask_members(struct process *process, const struct node_member *members, uint32_t n)
 {
-    struct node_member members[MEMBERS_MAX];
     struct contacts others = { .n = 0 };
-    uint32_t n = node_members(process->node, members);
     for (uint32_t i = 0; i < n; i++)
         if (members[i].id != node_identity(process->node)->id)
             memcpy(others.at[others.n++], members[i].raft_addr, sizeof others.at[0]);
@@ -53,11 +51,10 @@ static void ask_members(struct process *process)
     whois_round_start(process->recovery_round, process->loop.base, process, &others);
 }
 
-static bool answer_after_round(const struct process *process)
+static bool answer_after_round(const struct process *process, const struct node_member *members,
+                               uint32_t n)
 {
-    struct node_member members[MEMBERS_MAX];
     struct error_text why;
-    uint32_t n = node_members(process->node, members);
     const struct round *round = whois_round_result(process->recovery_round, &why);
     bool agrees = round != NULL &&
                   discovery_allows_recovery(node_identity(process->node), members, n, round, &why);
@@ -66,18 +63,23 @@ static bool answer_after_round(const struct process *process)
 
 bool directory_handover_run(struct process *process, const struct node_status *status)
 {
+    struct node_member members[MEMBERS_MAX];
     bool is_requested = process->directory != NULL && handover_is_requested(process->directory);
+    uint32_t n = is_requested ? node_members(process->node, members) : 0;
     bool agrees = false;
-    if (is_requested && !process->options.witness && status->leader == 0) {
+    if (is_requested && status->leader != 0) {
+        directory_handover_answer(process, "it has a leader, so no recovery is needed");
+    } else if (is_requested && process->options.witness) {
+        directory_handover_answer(process, "a witness stores no data; recover another member");
+    } else if (is_requested && n == 0) { /* The members were only in a state that it has lost. */
+        directory_handover_answer(
+            process, "it does not know the members; recover another member, or restore a backup");
+    } else if (is_requested) {
         if (process->recovery_round == NULL)
-            ask_members(process);
+            ask_members(process, members, n);
         if (!whois_round_is_done(process->recovery_round))
             return false;
-        agrees = answer_after_round(process);
-    } else if (is_requested) {
-        directory_handover_answer(
-            process, status->leader != 0 ? "it has a leader, so no recovery is needed"
-                                         : "a witness stores no data; recover another member");
+        agrees = answer_after_round(process, members, n);
     }
     whois_round_free(process->recovery_round);
     process->recovery_round = NULL;

@@ -315,8 +315,6 @@ bool discovery_allows_recovery(const struct identity *self, const struct node_me
                                uint32_t n_members, const struct round *round,
                                struct error_text *why)
 {
-    if (n_members == 0) /* The members were only in a state that the node has lost. */
-        return reject(why, "it does not know the members, so it cannot ask them");
     for (const struct node_member *member = members; member != members + n_members; member++)
         if (member->id != self->id && !has_lost_its_data(member, round, why))
             return reject(why, "the member %s%s%s", member->name,
