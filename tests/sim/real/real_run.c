@@ -684,12 +684,15 @@ static void must_write(struct real_world *w)
 /* Repeats a write of real_space.c until it is applied, or gets `tolerated`. */
 static enum err must_fill(struct real_world *w, uint32_t bytes, enum err tolerated)
 {
+    raft_index members = w->configured;
     for (uint64_t end = w->now_us + deadline_us(w) + 6000000;;) {
         MUST(is_in_time(w, end), "I25: %s",
              bytes == 0 ? "no delete works" : "writes do not resume");
         const struct real_filler *filler = real_space_write(w, bytes);
         while (filler->is_waiting || (filler->err != OK && w->now_us < filler->asked_us + 20000))
             real_run_event(w);
+        if (bytes == REAL_FILL_BYTES && w->configured != members)
+            tolerated = ERR_NO_SPACE; /* The new voters may have smaller disks. */
         if (filler->err == OK || filler->err == tolerated)
             return filler->err;
     }

@@ -215,7 +215,8 @@ static void check_order(struct real_world *w, const struct request *served)
 {
     uint64_t attempt_ms = last_attempt_ms(served);
     for (struct request *other = NULL; (other = next_open(w, other)) != NULL;) {
-        if (!is_waiting(w, other) || other->action != TAKE)
+        /* If an earlier copy of `other` has been applied, it has had its turn. */
+        if (!is_waiting(w, other) || other->action != TAKE || other->applied != 0)
             continue;
         w->coverage[REAL_WAITS_IN_ORDER] += is_ahead(served, other);
         MUST(!is_ahead(other, served) || other->queued_ms >= attempt_ms ||
