@@ -27,6 +27,7 @@ EVERY_PHASE = env_int("HOLDFAST_EVERY_PHASE", 0)
 LINEAR = os.path.join(os.environ.get("top_builddir", "."), "tests/linear/holdfast-linear")
 # By the cluster version that introduced them: method, path and body.
 NEW_WRITES = {
+    3: [],
     NEWEST + 1: [("PUT", "/kv/next/key", {"value": "1"})],
 }
 

@@ -70,6 +70,9 @@ static const struct version versions[CLUSTER_VERSION_NEWEST + 1] = {
                    BIT(ASPECT_NUMBER) | BIT(ASPECT_COUNT),
         .rules = { .operations_max = 10241 },
     },
+    [3] = {
+        .rules = { .operations_max = 10241 },
+    },
 };
 
 const struct version_rules *version_rules(uint16_t version)
