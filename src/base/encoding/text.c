@@ -45,22 +45,48 @@ void text_quote(FILE *out, struct slice bytes, size_t max)
     fputs(bytes.size > max ? "\"..." : "\"", out);
 }
 
+/* Returns true if no shell gives the word another meaning.  zsh expands a leading '='. */
+static bool is_plain_word(struct slice word)
+{
+    const char *p = word.data;
+    for (size_t i = 0; i < word.size; i++) {
+        bool is_alphanumeric = (unsigned char)p[i] < 0x80 && isalnum((unsigned char)p[i]);
+        if (!is_alphanumeric && (p[i] == '\0' || strchr("/._-:,@+=", p[i]) == NULL))
+            return false;
+    }
+    return word.size > 0 && p[0] != '=';
+}
+
 void text_shell_word(FILE *out, const char *before, struct slice word, bool percent)
 {
     const unsigned char *p = word.data;
-    bool quoted = false;
-    for (size_t i = 0; i < word.size; i++)
-        quoted |= !isalnum(p[i]) && (p[i] == '\0' || strchr("/._-:,@+", p[i]) == NULL);
-    fprintf(out, "%s%s", before, quoted ? "'" : "");
-    for (size_t i = 0; i < word.size; i++) {
+    const char *quote = is_plain_word(word) ? "" : "'";
+    fprintf(out, "%s%s", before, quote);
+    for (size_t i = 0; i < word.size;) {
+        size_t n = percent ? 1 : text_printable(p + i, word.size - i);
         if (percent && (p[i] <= ' ' || p[i] > '~' || p[i] == '%'))
             fprintf(out, "%%%02X", p[i]);
         else if (p[i] == '\'')
             fputs("'\\''", out);
+        else if (n == 0)
+            /* A shell that lacks the $'...' of POSIX.1-2024 gets a wrong word, but runs nothing. */
+            fprintf(out, "'$'\\%03o''", p[i]);
         else
-            fputc(p[i], out);
+            fwrite(p + i, 1, n, out);
+        i += n > 0 ? n : 1;
     }
-    fputs(quoted ? "'" : "", out);
+    fputs(quote, out);
+}
+
+const char *text_shell_string(const char *word, bool is_path, char out[TEXT_SHELL_MAX])
+{
+    FILE *stream = fmemopen(out, TEXT_SHELL_MAX, "w");
+    if (stream == NULL)
+        return "TOO_LONG";
+    text_shell_word(stream, is_path && word[0] == '-' ? "./" : "", slice_text(word), false);
+    bool fits = fflush(stream) == 0 && !ferror(stream) && ftell(stream) < TEXT_SHELL_MAX;
+    fclose(stream);
+    return fits ? out : "TOO_LONG";
 }
 
 #define LAST_SECOND_OF_9999 UINT64_C(253402300799)
