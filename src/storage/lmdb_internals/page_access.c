@@ -1,4 +1,4 @@
-/* page_access.c - reads LMDB's leaf pages and its list of free pages directly.
+/* page_access.c - measures LMDB's pages, and reads its list of free pages directly.
  *
  * The free list is a database that maps a transaction id to the pages that the transaction has
  * freed.  Each value is an array of size_t: a count, and then the page numbers in descending
@@ -18,33 +18,6 @@
 uint32_t page_capacity(uint32_t page_size)
 {
     return page_size - PAGE_HEADER_SIZE;
-}
-
-uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct slice *last)
-{
-    size_t page_size = (size_t)getpagesize(), left;
-    MDB_stat stat;
-    /* The address rounding below works only if LMDB's page size equals this machine's.  A file from
-     * another machine may have a different one. */
-    if (mdb_env_stat(mdb_txn_env(txn), &stat) != 0 || stat.ms_psize != page_size)
-        return 0;
-    /* `key` points into LMDB's map, so rounding its address down gives its leaf page. */
-    const struct page *page = (const void *)((uintptr_t)key & ~(page_size - 1));
-    if (page->flags != PAGE_LEAF || page->lower < PAGE_HEADER_SIZE || page->lower > page_size)
-        return 0;
-    uint32_t n = node_count(page);
-    for (uint32_t rest = 0; rest < n; rest++) {
-        const unsigned char *content;
-        struct page_entry node;
-        if (!node_at(page_size, page, n - 1 - rest, &node, &content, &left) ||
-            node.key_size > key_max)
-            break;
-        if (rest == 0)
-            *last = slice_of(content, node.key_size);
-        if (content == key)
-            return rest;
-    }
-    return 0;
 }
 
 static uint64_t database_bytes(MDB_txn *txn, MDB_dbi dbi)

@@ -3,16 +3,12 @@
 #ifndef STORAGE_LMDB_INTERNALS_PAGE_ACCESS_H
 #define STORAGE_LMDB_INTERNALS_PAGE_ACCESS_H
 
-#include <base/slice.h>
-
 #include <lmdb.h>
+#include <stddef.h>
+#include <stdint.h>
 
 /* Returns the size of the largest value that fits into a single overflow page. */
 uint32_t page_capacity(uint32_t page_size);
-/* Returns the number of rows that follow `key` on its leaf page, and sets *last to the key of the
- * page's last row.  `key` must point to a key inside LMDB's memory map.  Returns 0 if `key` or a
- * later key on the page is longer than `key_max`, or if the page cannot be interpreted. */
-uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct slice *last);
 
 /* Returns the total size in bytes of the pages that are in use by the `n` databases in `dbis` and
  * by LMDB's two internal databases (the free list and the list of database names). */

@@ -273,10 +273,8 @@ static bool check_nodes(struct walk *walk, const struct page *page, uint32_t n, 
 static bool has_valid_header(const struct check *check, const struct page *page, uint64_t number,
                              bool leaf)
 {
-    bool has_nodes = page->lower > PAGE_HEADER_SIZE && page->lower % 2 == 0;
-    bool gap_is_inside = page->lower <= page->upper && page->upper <= check->page_size;
-    return page->number == number && page->flags == (leaf ? PAGE_LEAF : PAGE_BRANCH) && has_nodes &&
-           gap_is_inside;
+    return page->number == number && page->flags == (leaf ? PAGE_LEAF : PAGE_BRANCH) &&
+           has_valid_bounds(page, check->page_size);
 }
 
 static bool check_page(struct walk *walk, uint64_t number, uint32_t depth)

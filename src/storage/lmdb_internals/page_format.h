@@ -96,6 +96,13 @@ static inline bool node_at(size_t page_size, const struct page *page, uint32_t i
     return out->key_size <= KEY_MAX && out->key_size <= *left;
 }
 
+/* Returns true if a branch or leaf page has nodes, and its free space lies inside the page. */
+static inline bool has_valid_bounds(const struct page *page, size_t page_size)
+{
+    bool has_nodes = page->lower > PAGE_HEADER_SIZE && page->lower % 2 == 0;
+    return has_nodes && page->lower <= page->upper && page->upper <= page_size;
+}
+
 /* Returns the number of nodes in a branch or leaf page.  The caller must have validated
  * page->lower. */
 static inline uint32_t node_count(const struct page *page)

@@ -26,7 +26,6 @@
 
 #include <base/err.h>
 #include <storage/lmdb/lmdb_env.h>
-#include <storage/lmdb_internals/page_access.h>
 #include <storage/value_checksum.h>
 #include <wire/checksum.h>
 
@@ -215,6 +214,13 @@ static bool delete_parts(struct lmdb_txn *txn, const MDB_dbi *dbis, struct slice
     return true;
 }
 
+static void prepare_change(struct lmdb_txn *txn, MDB_dbi dbi, struct slice row)
+{
+    MDB_cursor *cursor = lmdb_txn_cursor(txn, dbi);
+    if (cursor != NULL)
+        lmdb_txn_fail(txn, checked_cursor_prepare_change(cursor, val_of(row)));
+}
+
 /* Stores the change's value under the LMDB key `row`.  If the value is too large for one row, it is
  * stored in the database `parts`, and `row` holds only an id that refers to it. */
 static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, struct slice row,
@@ -230,6 +236,7 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
         size = sizeof id;
     }
     bool is_last = txn->appends || dbi == dbis[TABLE_REVISIONS];
+    prepare_change(txn, dbi, row);
     unsigned char *out = lmdb_txn_insert(txn, dbi, row, size, is_last, &old);
     if (txn->code != 0)
         return;
@@ -278,6 +285,7 @@ static void delete_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, s
 {
     unsigned char id[PARTS_ID_SIZE];
     struct slice old;
+    prepare_change(txn, dbi, row);
     if (!lmdb_txn_move(txn, dbi, MDB_SET, &row, &old))
         return;
     bool had_parts = delete_parts(txn, dbis, old, id);
@@ -329,19 +337,19 @@ void table_delete(struct lmdb_txn *txn, const MDB_dbi *dbis, enum state_table ta
 
 int table_cursor_open(struct table_cursor *cursor, MDB_txn *txn, MDB_dbi table, const MDB_dbi *dbis)
 {
-    cursor->long_keys = NULL;
+    cursor->long_keys.lmdb = NULL;
     cursor->copies[0] = cursor->copies[1] = NULL;
     cursor->parts = NULL;
     cursor->dbis = dbis;
     cursor->depth = 0;
-    return mdb_cursor_open(txn, table, &cursor->table);
+    return checked_cursor_open(&cursor->table, txn, table);
 }
 
 void table_cursor_close(struct table_cursor *cursor)
 {
-    if (cursor->long_keys != NULL)
-        mdb_cursor_close(cursor->long_keys);
-    mdb_cursor_close(cursor->table);
+    if (cursor->long_keys.lmdb != NULL)
+        mdb_cursor_close(cursor->long_keys.lmdb);
+    mdb_cursor_close(cursor->table.lmdb);
     for (int i = 0; i < 2; i++)
         blob_unref(cursor->copies[i]);
 }
@@ -350,7 +358,7 @@ static bool join(struct table_cursor *cursor, struct slice id, struct table_row 
 {
     blob_unref(cursor->copies[1]);
     cursor->copies[1] = cursor->copies[0];
-    return read_parts(mdb_cursor_txn(cursor->table), cursor->dbis, id, out, &cursor->copies[0],
+    return read_parts(mdb_cursor_txn(cursor->table.lmdb), cursor->dbis, id, out, &cursor->copies[0],
                       cursor->parts);
 }
 
@@ -368,11 +376,6 @@ struct position {
     MDB_val key, value;
 };
 
-static MDB_cursor *lmdb_cursor(const struct table_cursor *cursor)
-{
-    return cursor->depth == 0 ? cursor->table : cursor->long_keys;
-}
-
 static const void *parent_id(const struct table_cursor *cursor)
 {
     return cursor->depth == 0 ? NULL : cursor->ancestors[cursor->depth - 1].id;
@@ -380,7 +383,8 @@ static const void *parent_id(const struct table_cursor *cursor)
 
 static void move(struct table_cursor *cursor, struct position *at, MDB_cursor_op op)
 {
-    at->code = mdb_cursor_get(lmdb_cursor(cursor), &at->key, &at->value, op);
+    struct checked_cursor *level = cursor->depth == 0 ? &cursor->table : &cursor->long_keys;
+    at->code = checked_cursor_get(level, &at->key, &at->value, op);
 }
 
 static void move_to(struct table_cursor *cursor, struct position *at, struct slice row,
@@ -411,10 +415,10 @@ static int enter_link(struct table_cursor *cursor, const struct position *at)
     cursor->ancestors[cursor->depth].lmdb_key = at->key;
     cursor->ancestors[cursor->depth].id = at->value.mv_data;
     cursor->depth++;
-    if (cursor->long_keys != NULL)
+    if (cursor->long_keys.lmdb != NULL)
         return 0;
-    return mdb_cursor_open(mdb_cursor_txn(cursor->table), cursor->dbis[DATABASE_LONG_KEYS],
-                           &cursor->long_keys);
+    return checked_cursor_open(&cursor->long_keys, mdb_cursor_txn(cursor->table.lmdb),
+                               cursor->dbis[DATABASE_LONG_KEYS]);
 }
 
 /* `at` must point to a link.  Moves `at` down to that row's first child, or to its last child if
@@ -532,7 +536,7 @@ int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backwa
 
 int table_cursor_move(struct table_cursor *cursor, bool backward)
 {
-    struct position at;
+    struct position at = { 0 };
     move(cursor, &at, backward ? MDB_PREV : MDB_NEXT);
     if (at.code != 0 || cursor->depth > 0 || at.key.mv_size > KEY_FRAGMENT_SIZE)
         return move_to_value(cursor, &at, backward);
@@ -544,9 +548,9 @@ int table_cursor_move(struct table_cursor *cursor, bool backward)
 int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint64_t *n_rows)
 {
     struct slice last = { 0 };
-    MDB_txn *txn = mdb_cursor_txn(cursor->table);
-    uint32_t n =
-        cursor->depth == 0 ? page_count_rest(txn, cursor->key.data, KEY_FRAGMENT_SIZE, &last) : 0;
+    uint32_t n = cursor->depth == 0
+                     ? checked_cursor_count_rest(&cursor->table, KEY_FRAGMENT_SIZE, &last)
+                     : 0;
     bool skips = n > 0 && n <= *n_rows && (bound.size == 0 || slice_compare(last, bound) < 0);
     *n_rows = skips ? n : 0;
     if (!skips)

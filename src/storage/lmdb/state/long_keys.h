@@ -18,6 +18,7 @@
 #include <base/limits.h>
 #include <base/slice.h>
 #include <storage/lmdb/lmdb_txn.h>
+#include <storage/lmdb_internals/checked_cursor.h>
 #include <storage/lmdb_internals/parts.h>
 #include <storage/state_store.h>
 
@@ -69,7 +70,7 @@ struct table_cursor {
     /* The remaining fields are private to long_keys.c. */
     /* `table` is an LMDB cursor on the table itself.  `long_keys` is an LMDB cursor on the database
      * named `long_keys`, and is opened only when the first long key is met. */
-    MDB_cursor *table, *long_keys;
+    struct checked_cursor table, long_keys;
     const MDB_dbi *dbis;
     /* The number of fragments of the current key minus one, so it is 0 for a short key. */
     size_t depth;
@@ -104,7 +105,7 @@ void table_cursor_join(struct table_cursor *cursor);
  * The cursor stays where it is if:
  *   - the page's last row is more than *n_rows rows ahead;
  *   - that row's key is at or above `bound` (an empty `bound` means no limit); or
- *   - the move would pass a long key. */
+ *   - the page has a long key. */
 int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint64_t *n_rows);
 
 /* ---- Verifying the rows of a file that cannot be trusted */
