@@ -73,10 +73,10 @@ EXTRA_DIST += clients/javascript/README.md clients/javascript/package.json clien
 	clients/javascript/index.d.ts clients/javascript/make_commonjs.js \
 	$(wildcard $(srcdir)/clients/javascript/src/*.[jt]s)
 
-EXTRA_DIST += autogen.sh .clang-format .ci/run scripts/bench scripts/check scripts/demo scripts/fuzz scripts/upgrade-from \
+EXTRA_DIST += autogen.sh .clang-format .clang-tidy .ci/run scripts/bench scripts/check scripts/demo scripts/fuzz scripts/upgrade-from \
 	scripts/arm64.sh scripts/conformance.sh scripts/lib.sh scripts/packages scripts/packages.sh \
 	scripts/coverage.sh scripts/deb.sh scripts/kubernetes.sh scripts/render-manifest scripts/suites.sh \
-	.ruff.toml scripts/eslint.config.mjs scripts/pack-clients scripts/release scripts/search scripts/style \
+	.ruff.toml scripts/eslint.config.mjs scripts/pack-clients scripts/release scripts/search scripts/style scripts/tidy \
 	scripts/libevent_probe.c scripts/static scripts/static_program.c scripts/systems.sh \
 	$(wildcard $(srcdir)/src/*/.may_include) debian \
 	deploy

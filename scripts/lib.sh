@@ -31,6 +31,11 @@ die() {
     exit 1
 }
 
+# A shallow clone or an archive lacks the old commits.
+has_commit() {
+    git -C "$top" cat-file -e "$1^{commit}" 2>/dev/null
+}
+
 # confirm ACTION: returns only if the user agrees.  Root without a terminal is a container or a
 # build machine, where no user could answer.
 confirm() {
