@@ -86,6 +86,9 @@ static void record_metrics(struct call *call, int status)
     while (slot < STATUS_SLOTS - 1 && reply_statuses[slot] != status)
         slot++;
     worker->counts[route].by_status[slot]++;
+    /* A missing key, a held lock and an unmet condition are answers about the data. */
+    if (status >= 400 && status != 404 && status != 409 && status != 412)
+        worker->failed[class]++;
     uint64_t took_us = call_now_us(call) - call->started_us;
     histogram_add(&worker->latency[class], took_us);
     uint32_t slow_ms = api->slow_ms;

@@ -32,6 +32,7 @@ struct collected {
     uint64_t open, http_cpu_us;
     struct route_counts counts[ROUTES_MAX + 1];
     struct histogram latency[ROUTE_CLASSES];
+    uint64_t failed[ROUTE_CLASSES];
     struct method_counts methods[METHODS_MAX];
     struct http_stats http;
     uint64_t errors[ERR_COUNT], rate_limited, certificate_expiry_s, log_lines_dropped;

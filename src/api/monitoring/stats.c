@@ -81,6 +81,10 @@ static void write_requests(struct json *out, const struct api *api,
     }
     json_close(out, '}');
     json_u64(out, "answered", total);
+    json_open(out, "failed", '{');
+    for (size_t i = 0; i < ROUTE_CLASSES; i++)
+        json_u64(out, route_class_names[i], collected->failed[i]);
+    json_close(out, '}');
     json_close(out, '}');
 }
 

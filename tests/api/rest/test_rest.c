@@ -679,6 +679,8 @@ TEST(stats_count_requests)
         cJSON_GetObjectItem(cJSON_GetObjectItem(routes, "GET /kv/{key}"), "404")->valuedouble, 1);
     ck_assert_double_eq(
         cJSON_GetObjectItem(cJSON_GetObjectItem(routes, "none"), "404")->valuedouble, 1);
+    ck_assert_double_eq(stat_of(response, "requests", "failed", "write"), 1);
+    ck_assert_double_eq(stat_of(response, "requests", "failed", "read"), 0);
     ck_assert_double_eq(stat_of(response, "latency_us", "write", "count"), 4);
     ck_assert_double_ge(stat_of(response, "latency_us", "write", "max"),
                         stat_of(response, "latency_us", "write", "p50"));
