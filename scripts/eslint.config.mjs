@@ -8,8 +8,8 @@ const recommended = [...builtinRules].filter(([, rule]) => rule.meta.docs.recomm
 
 // What browsers and Node.js add to the language.
 const globals = `AbortController AbortSignal addEventListener atob Blob btoa clearInterval clearTimeout console
-  crypto document fetch FormData location Node performance process require sessionStorage
-  setInterval setTimeout Text TextDecoder TextDecoderStream TextEncoder URL`.split(/\s+/);
+  crypto document fetch FormData location Node performance process require Response sessionStorage
+  setInterval setTimeout Text TextDecoder TextDecoderStream TextEncoder TransformStream URL`.split(/\s+/);
 
 export default [
   {

@@ -2,10 +2,31 @@
 import { mayAdminister } from "./access.js";
 import { post, request, send } from "./api.js";
 import { addSample, showCharts } from "./charts.js";
-import { $, ask, badge, button, download, duration, facts, h, number, render, size, table, toast } from "./dom.js";
+import {
+  $,
+  ask,
+  badge,
+  button,
+  counted,
+  download,
+  duration,
+  facts,
+  h,
+  number,
+  render,
+  size,
+  table,
+  toast,
+} from "./dom.js";
 
 const nameOf = member => member.name || member.raft_addr;
 const isSilent = member => member.health === "down";
+const isReached = (member, { members }) =>
+  member.self || members.some(({ self, reaches }) => self && reaches?.some(peer => peer.id === member.id));
+const listed = members => new Intl.ListFormat("en-GB").format(members.map(nameOf).sort());
+
+// Every button of this view needs a leader.
+const canAct = (info, ageMs) => info.leader !== null && ageMs === 0;
 
 // ---- members
 
@@ -19,6 +40,7 @@ function actions(member) {
       async () => {
         if (!(await ask(title, text, { yes, danger }))) return;
         await change();
+        $("members").querySelector(`[data-id="${member.id}"] th`)?.focus(); // this button is about to go
         toast("The cluster was changed.");
       },
       name,
@@ -42,16 +64,28 @@ function actions(member) {
   ];
 }
 
-function memberRow(member, info) {
-  const silent = isSilent(member),
-    contact = member.last_contact_ms;
+function lastHeard(member, info, ageMs) {
+  if (!info.from_leader) return "unknown";
+  if (isSilent(member) && member.last_contact_ms == null) return "not yet";
+  const ms = ageMs + (isSilent(member) ? member.last_contact_ms : 0);
+  return ms > 0 ? `${duration(ms)} ago` : "now";
+}
+
+// Without a leader nobody reports the members' health, so this node's own links stand in for it.
+function healthOf(member, info) {
+  if (info.leader) return member.health;
+  return isReached(member, info) ? null : "no answer";
+}
+
+function memberRow(member, info, ageMs) {
+  const health = healthOf(member, info);
   return h(
     "tr",
     { "data-id": member.id },
     h(
       "th",
-      { scope: "row" },
-      h(`span.dot.${!member.health ? "unknown" : member.health === "ok" ? "good" : "bad"}`),
+      { scope: "row", tabindex: -1 },
+      h(`span.dot.${!health || ageMs > 0 ? "unknown" : health === "ok" ? "good" : "bad"}`),
       nameOf(member),
       member.self && h("span.faint", {}, " this node"),
     ),
@@ -59,7 +93,7 @@ function memberRow(member, info) {
       "td",
       { "data-label": "Role" },
       badge(member.role === "leader" ? "accent" : "plain", member.role),
-      member.health && member.health !== "ok" && h("span.bad", {}, ` ${member.health}`),
+      health && health !== "ok" && h("span.bad", {}, ` ${health}`),
     ),
     h("td", { "data-label": "Address" }, h("span.mono", {}, member.http_addr ?? "–")),
     h(
@@ -67,12 +101,8 @@ function memberRow(member, info) {
       { "data-label": "Lag" },
       member.role === "witness" ? "–" : member.lag == null ? "unknown" : number(member.lag),
     ),
-    h(
-      silent ? "td.bad" : "td",
-      { "data-label": "Last heard" },
-      !info.from_leader ? "unknown" : !silent ? "now" : contact == null ? "not yet" : `${duration(contact)} ago`,
-    ),
-    h("td.actions", {}, mayAdminister("members") && actions(member)),
+    h(isSilent(member) ? "td.bad" : "td", { "data-label": "Last heard" }, lastHeard(member, info, ageMs)),
+    h("td.actions", {}, canAct(info, ageMs) && mayAdminister("members") && actions(member)),
   );
 }
 
@@ -82,13 +112,13 @@ function link(from, to) {
   return trip ? h("td", {}, `${(trip.round_trip_us / 1000).toFixed(1)} ms`) : h("td.bad", {}, "no answer");
 }
 
-function showMembers(info) {
+function showMembers(info, ageMs) {
   const members = info.members.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b), "en", { numeric: true }));
   render(
     $("members"),
     table(
       ["Member", "Role", "Address", "Lag", "Last heard", "Actions.actions"],
-      members.map(member => memberRow(member, info)),
+      members.map(member => memberRow(member, info, ageMs)),
     ),
   );
   $("links").parentElement.hidden = members.length < 2;
@@ -130,7 +160,6 @@ async function backUp() {
 
 function showFigures(status, stats) {
   const { space } = status;
-  render($("cluster-actions"), mayAdminister("backup") && button("", "Download a backup", backUp));
   render(
     $("figures"),
     facts({
@@ -206,6 +235,26 @@ const upgradeLine = info =>
     ? `It waits for ${info.upgrade_waits_for.join(", ")}.`
     : "To finish: holdfast upgrade finalize");
 
+// A node cannot tell whether the others are down or it is cut off from them, so this claims neither.
+function leaderLines(info, { name }) {
+  if (info.leader)
+    return info.from_leader ? [] : [`${name} got no answer from the leader, ${info.leader_name}, within a second.`];
+  const voters = info.members.filter(member => member.role !== "learner"),
+    missing = voters.filter(member => !isReached(member, info));
+  const reached = voters.length - missing.length,
+    majority = Math.floor(voters.length / 2) + 1;
+  return [
+    `${name} reaches no leader, so writes through it fail.`,
+    missing.length > 0 &&
+      `No answer from ${listed(missing)}: ${name} reaches ${reached} of ${counted(voters.length, "voter")}, ` +
+        `and a majority is ${majority}.`,
+    reached < majority &&
+      "Start more of them, and check that they can reach each other. " +
+        "If their disks are lost for good, see A LOST MAJORITY in holdfast(1).",
+    `To ask all nodes: holdfast doctor --endpoints=${location.origin}`,
+  ].filter(Boolean);
+}
+
 export const troubles = (info, status) => [
   ...(status.space.cause ? [`${status.name} cannot store more: ${status.space.cause}; ${status.space.advice}.`] : []),
   ...status.alarms
@@ -215,9 +264,7 @@ export const troubles = (info, status) => [
   ...info.members
     .filter(member => !member.self)
     .flatMap(member => (member.degraded ?? []).map(cause => alarmLine(nameOf(member), DEGRADED_ALARMS[cause]))),
-  ...(info.leader
-    ? []
-    : ["The cluster has no leader: writes fail until more than half of the voters reach each other."]),
+  ...leaderLines(info, status),
   ...(status.waits_for ? [`${status.name} waits for ${status.waits_for}, which has writes that it lacks.`] : []),
   ...(status.fewer_copies_ms
     ? [
@@ -230,10 +277,22 @@ export const troubles = (info, status) => [
   ...(info.weaknesses.length ? [toleranceLine(info)] : []),
 ];
 
+let report;
+
 // Also called while another view is shown, so that the charts have a past.
 export function updateCluster(info, status, stats) {
+  report = { info, status, stats };
   addSample(stats);
+}
+
+// `ageMs` is 0 while the last report counts as current.
+export function showCluster(ageMs) {
+  const { info, status, stats } = report;
   showCharts();
-  showMembers(info);
+  showMembers(info, ageMs);
   showFigures(status, stats);
+  render(
+    $("cluster-actions"),
+    canAct(info, ageMs) && mayAdminister("backup") && button("", "Download a backup", backUp),
+  );
 }

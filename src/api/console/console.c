@@ -18,8 +18,9 @@
 /* Lists the console's JavaScript modules.  Add a new module here and to CONSOLE_FILES in
  * src/api/include.am. */
 #define CONSOLE_MODULES(X)                                                                         \
-    X(access) X(api) X(bytes) X(charts) X(cluster) X(console) X(diff) X(dom) X(editor) X(history)  \
-    X(key_details) X(key_list) X(leases) X(form) X(identities) X(roles) X(search) X(usage)
+    X(access)                                                                                      \
+    X(api) X(bytes) X(charts) X(cluster) X(console) X(diff) X(dom) X(editor) X(history)            \
+        X(key_details) X(key_list) X(leases) X(form) X(identities) X(roles) X(search) X(usage)
 
 #define CONSOLE_DECLARE_MODULE(name)                                                               \
     extern const unsigned char console_##name##_js[];                                              \
@@ -52,7 +53,7 @@ const struct web_file *api_console_file(struct slice path)
 void console_get(struct call *call)
 {
     struct slice path = http_request_path(call->http);
-    if (slice_equal(path, slice_text("/"))) {
+    if (slice_equal(path, slice_text("/")) || slice_equal(path, slice_text("/ui/"))) {
         call->location = memory_strdup("/ui");
         call_reply(call, 307, NULL, slice_of("", 0));
         return;

@@ -4,29 +4,33 @@
 //     #/keys?prefix=P&key=K    #/deleted?prefix=P&key=K    #/leases?lease=L
 //     #/usage?prefix=P         #/cluster                   #/access
 import { mayAdminister, setPermissions } from "./access.js";
-import { callEtcd, get, isStale, request, setStale, sleep, untilVisible } from "./api.js";
+import { callEtcd, isStale, request, setStale, shownViews, sleep, untilVisible, whenSignedOut } from "./api.js";
 import { display, parseQuery } from "./bytes.js";
-import { troubles, updateCluster } from "./cluster.js";
-import { $, counted, h, render, usageLink } from "./dom.js";
+import { showCluster, troubles, updateCluster } from "./cluster.js";
+import { $, counted, duration, h, render, time, usageLink } from "./dom.js";
 import { onSubmit } from "./form.js";
 import { showIdentities } from "./identities.js";
 import { leaveKeys, showKeys } from "./key_list.js";
 import { showLeases } from "./leases.js";
 import { showUsage } from "./usage.js";
 
-const REFRESH_MS = 1000;
+const REFRESH_MS = 1000,
+  HEALTH_SILENCE_MS = 4000, // the health check needs no other node, or limits its wait itself
+  OVERDUE_MS = 10e3; // longer than any pause between two refreshes
 const VIEWS = new Map([
   ["keys", { section: "keys", title: "Keys", show: showKeys, mayBeStale: true }],
   ["deleted", { section: "keys", title: "Deleted keys", show: showKeys, mayBeStale: true }],
   ["leases", { section: "leases", title: "Leases and locks", show: showLeases }],
   ["usage", { section: "usage", title: "Usage", show: showUsage, mayBeStale: true }],
-  ["cluster", { section: "cluster", title: "Cluster", show() {} }],
+  ["cluster", { section: "cluster", title: "Cluster", show() {}, mayBeStale: true }],
   ["access", { section: "access", title: "Access", show: showIdentities, mayBeStale: true }],
 ]);
 
 let identity; // from /auth/whoami; null: not signed in; undefined: not known yet
 let shown = new AbortController();
 let hasLeader = true;
+const health = {}; // the health check's `currentAt` and `failure`, as a live view has them
+let interrupted; // { name, wasEditing }: whose sign-in has ended while the page was open
 
 function route() {
   const [, asked, query = ""] = location.hash.match(/^#\/(\w+)(?:\?(.*))?$/) ?? [];
@@ -50,6 +54,8 @@ function route() {
 
 function setIdentity(now) {
   if (JSON.stringify(now) === JSON.stringify(identity)) return;
+  // Reloading drops everything that somebody else has read.
+  if (now && interrupted && now.identity !== interrupted.name) return location.reload();
   identity = now;
   setPermissions(identity?.permissions ?? []);
   render($("identity"), identity?.identity);
@@ -59,7 +65,9 @@ function setIdentity(now) {
   $("auth-off").hidden = identity?.auth !== false;
   leaveKeys();
   route();
-  if (!identity) $("token").focus();
+  if (!identity) return $("token").focus();
+  if (interrupted?.wasEditing) $("editor").showModal();
+  interrupted = undefined;
 }
 
 // Each change loads the view again, so stale data never appears without its notice.
@@ -84,12 +92,48 @@ function showHealth(summary, lines, kind = lines.length > 0 ? "bad" : "good") {
   );
 }
 
+// Dims the page and says how old it is, if any part of it is not being refreshed.
+function showAge() {
+  const now = Date.now(),
+    parts = identity && health.currentAt ? [health, ...shownViews()] : [];
+  const isOutdated = parts.some(part => part.failure || now - part.currentAt > OVERDUE_MS),
+    since = Math.min(...parts.map(part => part.currentAt));
+  document.body.classList.toggle("outdated", isOutdated);
+  $("outdated").hidden = !isOutdated;
+  render(
+    $("outdated"),
+    isOutdated && [
+      h("strong", {}, "Out of date."),
+      " This page has not been updated since ",
+      time(new Date(since).toISOString()),
+      h("span", { "aria-hidden": "true" }, `, ${duration(now - since)} ago`), // or it is read out each second
+      ". ",
+      !health.failure && parts.find(part => part.failure)?.failure.message,
+    ],
+  );
+  if (parts.length > 0) showCluster(health.failure || now - health.currentAt > OVERDUE_MS ? now - health.currentAt : 0);
+}
+
+function showLeader(info, status) {
+  const lacksSpace = (status.space.low || status.alarms.includes("no_space")) && $("usage-view").hidden;
+  showHealth(
+    !info.leader
+      ? `${status.name} reaches no leader`
+      : info.from_leader
+        ? `${info.leader_name} leads ${counted(info.members.length, "member")}`
+        : "The leader does not answer",
+    troubles(info, status).concat(lacksSpace ? usageLink() : []),
+  );
+}
+
 async function refresh() {
   const token = sessionStorage.getItem("token"),
     isCurrent = () => token === sessionStorage.getItem("token");
-  const read = async (path, parameters) => (await request("GET", path, parameters)).json();
+  const read = async (path, parameters) =>
+    (await request("GET", path, parameters, { silenceMs: HEALTH_SILENCE_MS, priority: "high" })).json();
+  if (identity === null && token === null) return; // until the user signs in
   try {
-    const whoami = await get("auth/whoami", { consistency: "stale" }); // needs no leader
+    const whoami = await read("auth/whoami", { consistency: "stale", redirect: 0 }); // needs no leader
     if (!isCurrent()) return;
     setIdentity(whoami);
     const [info, status, stats] = await Promise.all([
@@ -98,25 +142,31 @@ async function refresh() {
       read("stats"),
     ]);
     if (!isCurrent()) return;
+    Object.assign(health, { currentAt: Date.now(), failure: null });
     updateCluster(info, status, stats);
     setLeader(Boolean(info.leader), status);
-    const lacksSpace = (status.space.low || status.alarms.includes("no_space")) && $("usage-view").hidden;
-    showHealth(
-      info.leader ? `${info.leader_name} leads ${counted(info.members.length, "member")}` : "No leader",
-      troubles(info, status).concat(lacksSpace ? usageLink() : []),
-    );
+    showLeader(info, status);
   } catch (failure) {
-    if (!isCurrent()) return;
-    if (failure.status !== 401) return showHealth("Not connected", [failure.message]);
-    setIdentity(null);
-    showHealth("Not signed in", [], "unknown");
-    if (token)
-      render(
-        $("sign-in-error"),
-        "This token or sign-in is not valid. It may have expired or been revoked. A password needs its user name.",
-      );
+    if (!isCurrent() || failure.status === 401) return;
+    health.failure = failure;
+    showHealth("Not connected", [failure.message]);
   }
+  showAge();
 }
+
+whenSignedOut(hadToken => {
+  if (identity) interrupted = { name: identity.identity, wasEditing: $("editor").open };
+  for (const dialog of document.querySelectorAll("dialog[open]")) dialog.close();
+  setIdentity(null);
+  showHealth("Not signed in", [], "unknown");
+  showAge();
+  if (hadToken)
+    render(
+      $("sign-in-error"),
+      "This token or sign-in is not valid. It may have expired or been revoked. A password needs its user name.",
+      interrupted?.wasEditing && ` Your unsaved text returns when you sign in as ${interrupted.name} again.`,
+    );
+});
 
 onSubmit(
   $("sign-in"),
@@ -147,6 +197,7 @@ addEventListener("keydown", event => {
   $("find-key").focus();
 });
 
+setInterval(showAge, REFRESH_MS);
 (async () => {
   for (; ; await sleep(REFRESH_MS), await untilVisible()) await refresh();
 })();

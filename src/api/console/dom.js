@@ -168,7 +168,7 @@ export function time(text) {
 export const countdown = end => h("span", { "data-end": end }, duration(end - Date.now()));
 
 setInterval(() => {
-  for (const element of document.querySelectorAll("[data-end]"))
+  for (const element of document.querySelectorAll("body:not(.outdated) [data-end]"))
     render(element, duration(element.dataset.end - Date.now()));
 }, 500);
 
@@ -210,6 +210,7 @@ export const button = (selector, text, action, label) =>
     `button${selector}`,
     {
       type: "button",
+      "data-id": `${text}: ${label}`, // so that render() never gives a focused button another meaning
       "aria-label": label && `${text}: ${label}`,
       async onclick() {
         if (this.busy) return;

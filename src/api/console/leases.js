@@ -1,7 +1,7 @@
 // Locks with their holders and queues, and leases with their keys.
 import { may } from "./access.js";
 import { absent, get, live, request, send } from "./api.js";
-import { display, encode, fromText, keyRange, member } from "./bytes.js";
+import { display, encode, fromText, keyRange, member, parseKey } from "./bytes.js";
 import {
   $,
   address,
@@ -22,16 +22,18 @@ import {
 } from "./dom.js";
 
 const PAGE = 20,
-  LEASES_SEARCHED = 100,
+  LOCKS_SHOWN = 50,
+  LEASES_SEARCHED = 1000,
+  LEASES_RECHECKED = 100,
   KEYS_SHOWN = 3,
   WAITERS_SHOWN = 3;
 
-// Null if the lease has ended, or has keys that the token may not read.
-async function readLease(id, signal) {
-  const lease = await get(`leases/${encodeURIComponent(id)}`, {}, signal).catch(failure =>
+// With one page of its keys.  Null if the lease has ended, or has keys that the token may not read.
+async function readLease(id, signal, cursor) {
+  const lease = await get(`leases/${encodeURIComponent(id)}`, { cursor }, signal).catch(failure =>
     failure.status === 403 ? null : absent(failure),
   );
-  return lease && { ...lease, keys: [...lease.keys.map(fromText), ...(lease.keys_b64 ?? []).map(atob)] };
+  return lease && { ...lease, keys: [...lease.keys.map(fromText), ...(lease.keys_b64 ?? []).map(atob)].sort() };
 }
 
 const timeLeft = lease =>
@@ -68,13 +70,38 @@ async function readLock(name, signal) {
   return lock?.held ? { ...lock, name, lease: await readLease(lock.lease, signal) } : null;
 }
 
-async function readLocks(cursor, signal) {
+// The names of the locks of a page of leases.  Each lease costs a request, so `known` keeps their
+// names, the longest unchecked first.  A call reads the leases that are new or whose number of keys
+// has changed, and checks some of the others again.
+async function readLockNames(known, cursor, signal) {
   const page = await get("leases", { limit: LEASES_SEARCHED, cursor }, signal);
-  const leases = await Promise.all(
-    page.leases.filter(lease => lease.keys_count > 0).map(({ lease }) => readLease(lease, signal)),
-  );
-  const names = [...new Set(leases.filter(Boolean).flatMap(lockNames))].sort();
-  return { shown: (await Promise.all(names.map(name => readLock(name, signal)))).filter(Boolean), next: page.cursor };
+  const counts = new Map(page.leases.filter(each => each.keys_count > 0).map(each => [each.lease, each.keys_count]));
+  for (const [id, { count }] of known) if (count !== counts.get(id)) known.delete(id);
+  const due = [...counts.keys()].filter(id => !known.has(id)).concat([...known.keys()].slice(0, LEASES_RECHECKED));
+  // In steps, so that the other reads of the page get their turns.
+  while (due.length > 0)
+    await Promise.all(
+      due.splice(0, PAGE).map(async id => {
+        const lease = await readLease(id, signal);
+        known.delete(id);
+        known.set(id, { count: counts.get(id), names: lease ? lockNames(lease) : [] });
+      }),
+    );
+  return { names: [...known.values()].flatMap(({ names }) => names), next: page.cursor };
+}
+
+async function readLocks(known, { from, find = "", after = "" }, signal) {
+  const { names, next } = await readLockNames(known, from, signal);
+  const fold = name => display(name).toLowerCase();
+  // A whole name needs no search, so it is found whichever page has its lease.
+  const matches = [...new Set([find, ...names.filter(name => fold(name).includes(fold(find)))])]
+    .filter(name => name > after && name !== "." && name !== "..") // a browser would resolve those
+    .sort();
+  const locks = await Promise.all(matches.slice(0, LOCKS_SHOWN).map(name => readLock(name, signal)));
+  return {
+    shown: locks.filter(Boolean),
+    next: matches.length > LOCKS_SHOWN ? { after: matches[LOCKS_SHOWN - 1] } : next && { from: next, after: null },
+  };
 }
 
 const client = item => display(member(item, "value").slice(0, 60)) || "(unnamed)";
@@ -118,20 +145,39 @@ function lockRow(lock) {
   );
 }
 
+function noLocks({ from, find, after }, next) {
+  if (next || from || after)
+    return empty("lock", "No locks on this page", `A page covers at most ${number(LEASES_SEARCHED)} leases.`);
+  if (find) return empty("lock", "No such lock", "No lock that is held has this text in its name.");
+  return empty("lock", "No locks are held", "Take one with ", h("code", {}, "holdfast lock NAME -- COMMAND"));
+}
+
+const knownLeases = new Map();
+let typing = 0;
+
 function showLocks(place, signal) {
+  const input = $("find-lock");
+  if (document.activeElement !== input) input.value = display(place.find ?? "");
+  input.oninput = () => {
+    const to = address("leases", { cursor: place.cursor, find: parseKey(input.value) || null });
+    clearTimeout(typing);
+    typing = setTimeout(() => input.checkVisibility() && location.replace(to), 250);
+  };
+  render($("locks"), h("p.note.faint", {}, "Searching the leases …"));
   live(
     signal,
     async () => {
-      const { shown, next } = await readLocks(place.from, signal);
+      const { shown, next } = await readLocks(knownLeases, place, signal);
       signal.throwIfAborted();
       render(
         $("locks"),
         shown.length > 0
           ? table(["Lock", "Holder", "Fencing token", "Expires in", "Waiting", "Actions.actions"], shown.map(lockRow))
-          : (next ?? place.from)
-            ? empty("lock", "No locks on this page", `Each page has the locks of ${LEASES_SEARCHED} leases.`)
-            : empty("lock", "No locks are held", "Take one with ", h("code", {}, "holdfast lock NAME -- COMMAND")),
-        pages(place, "from", next),
+          : noLocks(place, next),
+        pages(place, {
+          "First page": (place.from ?? place.after) && { from: null, after: null },
+          Next: next,
+        }),
       );
     },
     failure => render($("locks"), failureNote(failure)),
@@ -157,7 +203,7 @@ function leaseRow(lease, isAlone) {
         "div.links",
         {},
         keys.map(key => keyLink(key)),
-        others > 0 && h("span.faint", {}, `and ${number(others)} more`),
+        others > 0 && h("span.faint", {}, `and ${number(others)} ${isAlone ? "on other pages" : "more"}`),
         lease.keys_count === 0 && "–",
       ),
     ),
@@ -165,21 +211,19 @@ function leaseRow(lease, isAlone) {
   );
 }
 
-function pages(place, name, next) {
-  const turn = (text, to) => h("a.button", { href: address("leases", { ...place, [name]: to }) }, text);
-  return (
-    (next !== undefined || place[name] !== undefined) &&
-    h(
-      "div.pages",
-      {},
-      place[name] !== undefined && turn(name === "lease" ? "All leases" : "First page"),
-      next !== undefined && turn("Next", next),
-    )
-  );
+// `turns` has the text of each link, and what it changes in `place`, if there is such a page.
+function pages(place, turns) {
+  const links = Object.entries(turns)
+    .filter(([, change]) => change)
+    .map(([text, change]) =>
+      h("a.button", { "data-id": text, href: address("leases", { ...place, ...change }) }, text),
+    );
+  return links.length > 0 && h("div.pages", {}, links);
 }
 
-export function showLeases(_, { lease: only, cursor, from }, signal) {
-  const place = { lease: only, cursor, from };
+// `cursor` names a page of leases, and `keys` a page of the keys of the lease `only`.
+export function showLeases(_, { lease: only, keys, cursor, from, find, after }, signal) {
+  const place = { lease: only, keys, cursor, from, find, after };
   $("locks").parentElement.hidden = only !== undefined;
   for (const id of ["locks", "leases"]) render($(id));
   if (!$("locks").parentElement.hidden) showLocks(place, signal);
@@ -187,7 +231,9 @@ export function showLeases(_, { lease: only, cursor, from }, signal) {
     signal,
     async () => {
       const page = only ? { leases: [{ lease: only }] } : await get("leases", { limit: PAGE, cursor }, signal);
-      const leases = (await Promise.all(page.leases.map(({ lease }) => readLease(lease, signal)))).filter(Boolean);
+      const leases = (await Promise.all(page.leases.map(({ lease }) => readLease(lease, signal, keys)))).filter(
+        Boolean,
+      );
       signal.throwIfAborted();
       render(
         $("leases"),
@@ -203,7 +249,11 @@ export function showLeases(_, { lease: only, cursor, from }, signal) {
                 "No leases",
                 "Leases that clients renew appear here. A key with a TTL of its own shows it under Keys.",
               ),
-        pages(place, only ? "lease" : "cursor", page.cursor),
+        pages(place, {
+          "All leases": only && { lease: null, keys: null },
+          "First page": (only ? keys : cursor) && { cursor: null, keys: null },
+          Next: only ? leases[0]?.cursor && { keys: leases[0].cursor } : page.cursor && { cursor: page.cursor },
+        }),
       );
     },
     failure => render($("leases"), failureNote(failure)),

@@ -19,6 +19,7 @@ import {
   render,
   size,
   table,
+  time,
   toast,
 } from "./dom.js";
 
@@ -133,6 +134,8 @@ export function showUsage(_, { prefix = "", start, by: asked }, signal) {
         `${size(usage.bytes)} in ${next ? "the first " : ""}${counted(usage.keys, "key")}`,
         usage.restricted && " that you may read",
         start && `, from ${display(start)}`,
+        ", counted at ",
+        time(new Date().toISOString()),
       );
       render(
         $("usage"),

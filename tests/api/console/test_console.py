@@ -7,19 +7,17 @@ import json
 import os
 import tempfile
 import time
-import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from support import ram_disk, releases
+from support import releases
 from support.auth import ROOT, make_token, root_file, set_role
-from support.browser import Browser
 from support.cluster import STABLE_LEADER, Cluster, SharedCluster, ask, env_int, main, metrics, series, wait_for
 from support.commands import run
+from support.console_page import ConsolePage
 from support.witness import wait_redundant
 
 KEYS = env_int("HOLDFAST_CONSOLE_KEYS", 6000)
 LARGE_LINES = 255 if KEYS >= 1_000_000 else 9
-DESKTOP, PHONE = (1200, 880), (375, 760)
 MARKUP = "<img src=x onerror=alert(1)>"
 # Bytes until each file and document has arrived once.
 FIRST_VIEW = """
@@ -75,81 +73,10 @@ browser = None
 
 def setUpModule():
     global browser
-    ram_disk.use_in_module()
-    browser = Browser()
-    unittest.addModuleCleanup(browser.close)
-    browser.devtools("Emulation.setScrollbarsHidden", hidden=bool(os.environ.get("HOLDFAST_PICTURES")))
+    browser = ConsolePage.start_browser()
 
 
-class Page(unittest.TestCase):
-    def setUp(self):
-        browser.set_screen(*DESKTOP)
-        browser.set_scheme("light")
-
-    def tearDown(self):
-        browser.open("about:blank")
-        # A failed request is no fault of the page; an exception or a breach of its policy is.
-        self.assertEqual(
-            [
-                line
-                for line in browser.console_messages()
-                if "Failed to load resource" not in line and "net::ERR" not in line
-            ],
-            [],
-        )
-
-    def until(self, what, read, is_right):
-        last = [None]
-
-        def check():
-            last[0] = read()
-            return is_right(last[0])
-
-        try:
-            wait_for(what, check, every=0.1)
-        except AssertionError as error:
-            raise AssertionError(f"{error}; it is {last[0]!r:.2000}") from None
-
-    def see(self, selector, *texts):
-        self.until(
-            f"{selector} shows {texts}",
-            lambda: browser.text(selector),
-            lambda shown: shown is not None and all(text in shown for text in texts),
-        )
-
-    def gone(self, selector):
-        self.until(f"{selector} is gone", lambda: browser.text(selector), lambda shown: shown is None)
-
-    def see_all(self, selector, texts):
-        script = (
-            "return [...document.querySelectorAll(arguments[0])].filter(e => e.checkVisibility())"
-            ".map(e => e.textContent)"
-        )
-        self.until(f"{selector} shows {texts}", lambda: browser.run(script, selector), lambda shown: shown == texts)
-
-    def listed(self, *names):
-        self.see_all("#list .entry .mono", list(names))
-
-    def confirm(self, *texts):
-        self.see("#question", *texts)
-        browser.press("#question-yes")
-
-    def review(self, name):
-        """The view fits a phone, and axe-core finds nothing, such as a missing name or low contrast."""
-        folder = os.environ.get("HOLDFAST_PICTURES")
-        for screen, suffix in (PHONE, "-phone"), (DESKTOP, ""):
-            browser.set_screen(*screen)
-            self.assertEqual(
-                browser.run("const e = document.documentElement; return e.scrollWidth - e.clientWidth"),
-                0,
-                f"{name}{suffix} is wider than the screen",
-            )
-            for scheme, ending in (("dark", "-dark.png"), ("light", ".png")) if folder else ():
-                browser.set_scheme(scheme)
-                browser.save_picture(os.path.join(folder, name + suffix + ending))
-        with self.subTest(f"axe-core: {name}"):
-            self.assertEqual(browser.accessibility_violations(), [])
-
+class Page(ConsolePage):
     def save(self, key, old, new):
         """Edits a key whose value contains `old`."""
         browser.fill("#find-key", key, submit=True)
