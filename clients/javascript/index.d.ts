@@ -126,7 +126,10 @@ export interface ClaimOptions extends Expiry {
 }
 
 export interface RevertOptions extends WriteOptions {
-  to: When;
+  /** Give one of `to` and `undo`. */
+  to?: When | undefined;
+  /** The one revision to undo. Keys that have changed since are skipped. */
+  undo?: Integer | undefined;
   dryRun?: boolean | undefined;
   /** Fails with ConditionFailedError if one of the keys has changed after this revision. */
   ifUnchangedSince?: Integer | undefined;
@@ -262,7 +265,7 @@ export interface Reverted {
   readonly to: bigint;
   readonly put: number;
   readonly deleted: number;
-  /** Keys that have or had a lease or a time to live are skipped. */
+  /** Keys that have or had a lease or a time to live are skipped, and by an undo those that have changed since. */
   readonly skipped: number;
   /** The first keys for each action. */
   readonly keys: Array<{ readonly action: "put" | "delete" | "skip"; readonly key: string }>;
@@ -420,7 +423,7 @@ export class Client {
   count(prefix?: Data, options?: ReadOptions & Filter & Bounds): Promise<number>;
   /** The changes of a key or of a prefix, newest first. */
   history(keys: Data | { prefix: Data }, options?: HistoryOptions): Promise<PastChange[]>;
-  /** Makes keys what they were at `to`, as one new revision. A prefix must not be empty. */
+  /** Makes keys what they were at `to`, or before `undo`, as one new revision. A prefix must not be empty. */
   revert(keys: Data | { prefix: Data } | { allKeys: true }, options: RevertOptions): Promise<Reverted>;
   /** Forgets what was replaced or deleted up to `to`. Resolves to the oldest revision that is left. */
   compact(to: When, options?: CallOptions & { dryRun?: boolean | undefined }): Promise<bigint>;

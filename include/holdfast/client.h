@@ -659,7 +659,7 @@ struct holdfast_result *holdfast_history(struct holdfast *db,
                                          const struct holdfast_call *call);
 
 /* Selects the keys that holdfast_revert restores.  Start with HOLDFAST_REVERT_INIT, and set exactly
- * one of `key`, `prefix` and `all`. */
+ * one of `key`, `prefix` and `all`, and one of `to` and `undo`. */
 struct holdfast_revert {
     size_t size;
     struct holdfast_bytes key;
@@ -673,9 +673,12 @@ struct holdfast_revert {
      * reported. */
     uint64_t if_unchanged_since;
     bool all; /* If true, every key in the store is restored. */
+    /* If not 0, only the changes of this revision are undone, and a key that has changed since is
+     * skipped.  It cannot be combined with `if_unchanged_since`. */
+    uint64_t undo;
 };
 #define HOLDFAST_REVERT_INIT                                                                       \
-    { sizeof(struct holdfast_revert), { NULL, 0 }, { NULL, 0 }, NULL, false, 0, false }
+    { sizeof(struct holdfast_revert), { NULL, 0 }, { NULL, 0 }, NULL, false, 0, false, 0 }
 
 /* Restores keys to their values at an earlier revision, and deletes those that did not exist yet.
  * All changes are made atomically, as one new revision.  The result's `reverted` reports them. */

@@ -217,8 +217,9 @@ static struct curl_slist *make_headers(struct holdfast *db, const struct request
         snprintf(identity, sizeof(identity), "Authorization: Bearer %s",
                  idempotency != NULL ? idempotency->token : db->token);
     pthread_mutex_unlock(&db->lock);
+    const char *all_keys = request->means_all_keys ? "Holdfast-All-Keys: true" : "";
     const char *const lines[] = {
-        "Accept: application/json", type, "Expect:", identity, key, done,
+        "Accept: application/json", type, "Expect:", identity, key, done, all_keys,
     };
     struct curl_slist *list = NULL;
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {

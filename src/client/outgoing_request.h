@@ -25,6 +25,7 @@ struct request {
      * retries it only if it has an idempotency key.  Otherwise the change could be applied
      * twice. */
     bool is_write;
+    bool means_all_keys; /* Confirms to the node that an empty prefix is no mistake. */
     /* True if the path accepts the parameter ?timeout=, by which we pass on our deadline. */
     bool takes_timeout;
     /* How long the request may wait until it can succeed, for example until a transaction's

@@ -126,9 +126,14 @@ struct holdfast_result *request_run(struct holdfast *db, struct request request,
     return result_finish(result);
 }
 
+/* What a request with a JSON body does.  See struct request. */
+struct effects {
+    bool is_write, means_all_keys;
+};
+
 /* Sends the JSON in `body` to `path` by POST, and frees the buffer `body`. */
 static struct holdfast_result *post_json(struct holdfast *db, const char *path, struct buffer *body,
-                                         bool is_write, const struct holdfast_call *call,
+                                         struct effects effects, const struct holdfast_call *call,
                                          enum response_kind kind)
 {
     struct holdfast_call c = request_call_with_defaults(call);
@@ -136,7 +141,8 @@ static struct holdfast_result *post_json(struct holdfast *db, const char *path, 
         request_write("POST", "application/json", holdfast_bytes(body->data, body->size));
     struct buffer target = { 0 };
     request.wait_ms = kind == RESPONSE_BATCH ? c.wait_ms : 0;
-    request.is_write = is_write;
+    request.is_write = effects.is_write;
+    request.means_all_keys = effects.means_all_keys;
     buffer_text(&target, path);
     return request_run(db, request, &target, body, &c, kind);
 }
@@ -225,8 +231,9 @@ static struct holdfast_result *delete_under(struct holdfast *db, struct holdfast
     struct buffer target = { 0 };
     buffer_text(&target, "/kv");
     param_bytes(&target, "prefix", prefix);
-    return request_run(db, request_write("DELETE", NULL, NO_BODY), &target, NULL, &c,
-                       RESPONSE_DELETE);
+    struct request request = request_write("DELETE", NULL, NO_BODY);
+    request.means_all_keys = prefix.size == 0;
+    return request_run(db, request, &target, NULL, &c, RESPONSE_DELETE);
 }
 
 struct holdfast_result *holdfast_delete_prefix(struct holdfast *db, struct holdfast_bytes prefix,
@@ -328,10 +335,10 @@ struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfa
     bool is_key = r.key.data != NULL || r.key.size > 0;
     bool is_prefix = r.prefix.data != NULL || r.prefix.size > 0;
     bool has_one_selection = r.all ? !is_key && !is_prefix : is_key != is_prefix;
-    if (r.to == NULL || !has_one_selection)
+    if ((r.to != NULL) == (r.undo != 0) || !has_one_selection)
         return result_failure(
             HOLDFAST_BAD_ARGUMENT,
-            "a revert needs one of a key, a prefix and `all`, and a revision or a time");
+            "a revert needs one of a key, a prefix and `all`, and one of `to` and `undo`");
     if (is_key && !key_is_valid(r.key))
         return refuse_key(r.key);
     /* Refuse an empty prefix, which would revert all keys and may be an accident.  A caller that
@@ -342,12 +349,16 @@ struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfa
         r.prefix = holdfast_text("");
     buffer_format(&body, "{\"dry_run\":%s", r.dry_run ? "true" : "false");
     buffer_json_bytes(&body, is_key ? "key" : "prefix", is_key ? r.key : r.prefix);
-    buffer_json_bytes(&body, "to", holdfast_text(r.to));
+    if (r.undo != 0)
+        buffer_format(&body, ",\"undo\":%llu", (unsigned long long)r.undo);
+    else
+        buffer_json_bytes(&body, "to", holdfast_text(r.to));
     if (r.if_unchanged_since != 0)
         buffer_format(&body, ",\"if_unchanged_since\":%llu",
                       (unsigned long long)r.if_unchanged_since);
     buffer_text(&body, "}");
-    return post_json(db, "/revert", &body, !r.dry_run, call, RESPONSE_REVERT);
+    const struct effects effects = { .is_write = !r.dry_run, .means_all_keys = r.all };
+    return post_json(db, "/revert", &body, effects, call, RESPONSE_REVERT);
 }
 
 struct holdfast_result *holdfast_compact(struct holdfast *db, const char *to, bool dry_run,
@@ -359,7 +370,8 @@ struct holdfast_result *holdfast_compact(struct holdfast *db, const char *to, bo
     buffer_format(&body, "{\"dry_run\":%s", dry_run ? "true" : "false");
     buffer_json_bytes(&body, "to", holdfast_text(to));
     buffer_text(&body, "}");
-    return post_json(db, "/compact", &body, !dry_run, call, RESPONSE_COMPACT);
+    return post_json(db, "/compact", &body, (struct effects){ .is_write = !dry_run }, call,
+                     RESPONSE_COMPACT);
 }
 
 /* ---- batches and transactions */
@@ -450,7 +462,8 @@ static struct holdfast_result *post_operations(struct holdfast *db, const char *
     if (effects.lacks_separator)
         return result_failure(HOLDFAST_BAD_ARGUMENT, NEEDS_SEPARATOR);
     buffer_add(&body, json.data, json.size);
-    return post_json(db, path, &body, effects.may_write, call, RESPONSE_BATCH);
+    return post_json(db, path, &body, (struct effects){ .is_write = effects.may_write }, call,
+                     RESPONSE_BATCH);
 }
 
 struct holdfast_result *holdfast_batch_json(struct holdfast *db, struct holdfast_bytes json,
@@ -554,11 +567,11 @@ static bool op_is_valid(const struct holdfast_op *op, bool in_txn)
     return op->type != HOLDFAST_OP_LIST || is_count(op->value);
 }
 
-/* Appends the operations to `body` as the elements of a JSON array, and sets *is_write if any of
- * them is a write.  If an operation is invalid, returns false with a message in `why`.  `list_name`
+/* Appends the operations to `body` as the elements of a JSON array, and adds what they do to
+ * *effects.  If an operation is invalid, returns false with a message in `why`.  `list_name`
  * is the name of the list in that message, such as "the batch". */
 static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n_ops,
-                    const char *list_name, bool *is_write, char why[HOLDFAST_MESSAGE_MAX])
+                    const char *list_name, struct effects *effects, char why[HOLDFAST_MESSAGE_MAX])
 {
     for (size_t i = 0; i < n_ops; i++) {
         if (!op_is_valid(&ops[i], strcmp(list_name, "the batch") != 0)) {
@@ -575,8 +588,8 @@ static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n
             return false;
         }
         add_op(body, &ops[i], i == 0);
-        *is_write =
-            *is_write || (ops[i].type != HOLDFAST_OP_GET && ops[i].type != HOLDFAST_OP_LIST);
+        effects->is_write |= ops[i].type != HOLDFAST_OP_GET && ops[i].type != HOLDFAST_OP_LIST;
+        effects->means_all_keys |= ops[i].type == HOLDFAST_OP_DELETE_ALL;
     }
     return true;
 }
@@ -586,14 +599,14 @@ struct holdfast_result *holdfast_batch(struct holdfast *db, const struct holdfas
 {
     struct buffer body = { 0 };
     char why[HOLDFAST_MESSAGE_MAX];
-    bool is_write = false;
+    struct effects effects = { 0 };
     buffer_text(&body, "{\"operations\":[");
-    if (!add_ops(&body, ops, n_ops, "the batch", &is_write, why)) {
+    if (!add_ops(&body, ops, n_ops, "the batch", &effects, why)) {
         buffer_free(&body);
         return result_failure(HOLDFAST_BAD_ARGUMENT, why);
     }
     buffer_text(&body, "]}");
-    return post_json(db, "/batch", &body, is_write, call, RESPONSE_BATCH);
+    return post_json(db, "/batch", &body, effects, call, RESPONSE_BATCH);
 }
 
 static bool add_comparison(struct buffer *body, const struct holdfast_comparison *comparison,
@@ -655,20 +668,20 @@ struct holdfast_result *holdfast_txn(struct holdfast *db, const struct holdfast_
     struct holdfast_txn t = HOLDFAST_TXN_INIT;
     struct buffer body = { 0 };
     char why[HOLDFAST_MESSAGE_MAX];
-    bool is_write = false;
+    struct effects effects = { 0 };
     memcpy(&t, txn, txn->size < sizeof(t) ? txn->size : sizeof(t));
     buffer_text(&body, "{\"if\":[");
     bool good = add_comparisons(&body, &t, why);
     buffer_text(&body, "],\"then\":[");
-    good = good && add_ops(&body, t.then_ops, t.n_then, "\"then\"", &is_write, why);
+    good = good && add_ops(&body, t.then_ops, t.n_then, "\"then\"", &effects, why);
     buffer_text(&body, "],\"else\":[");
-    good = good && add_ops(&body, t.else_ops, t.n_else, "\"else\"", &is_write, why);
+    good = good && add_ops(&body, t.else_ops, t.n_else, "\"else\"", &effects, why);
     buffer_text(&body, "]}");
     if (!good) {
         buffer_free(&body);
         return result_failure(HOLDFAST_BAD_ARGUMENT, why);
     }
-    return post_json(db, "/txn", &body, is_write, call, RESPONSE_BATCH);
+    return post_json(db, "/txn", &body, effects, call, RESPONSE_BATCH);
 }
 
 /* ---- the node and the cluster */

@@ -73,7 +73,7 @@ class Tokens(unittest.TestCase):
         cluster.extra, cluster.token = ("--auth", f"--root-token-file={root_file(cluster)}"), ROOT
         with cluster:
             leader = cluster.wait_ready()
-            expect_status(set_role(leader, "app", {"prefix": "", "access": "read"}), 201)
+            expect_status(set_role(leader, "app", {"all": True, "access": "read"}), 201)
             app = {"Authorization": "Bearer " + make_token(leader, "app", "app", ttl="2s")["token"]}
             for node in cluster.nodes:
                 wait_for(

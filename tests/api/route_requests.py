@@ -28,6 +28,10 @@ def repeatable(request):
     return {**request, **{part: {**request.get(part, {}), **fields} for part, fields in idempotency().items()}}
 
 
+def for_all_keys(request):
+    return {**request, "headers": {"Holdfast-All-Keys": "true"}}
+
+
 def bounded_and_claiming():
     """The first is repeated up to the limit, which pops cannot reach."""
     return [
@@ -67,7 +71,7 @@ REST = {
     "deleteKey": [lambda f: repeatable({"path": {"key": f.key()}})],
     "listKeys": [lambda f: {"query": {"prefix": f.key()}}, lambda f: {"query": {"key": f.key()}}, second_page],
     "putKeyByQuery": [lambda f: repeatable({"query": {"key": fresh()}, "body": JSON_VALUE})],
-    "deleteKeys": [lambda f: repeatable({"query": {"key": f.key()}}), lambda f: {"query": {"prefix": f.key()}}],
+    "deleteKeys": [lambda f: repeatable({"query": {"key": f.key()}}), lambda f: for_all_keys({"query": {"prefix": f.key()}})],
     "touch": [lambda f: repeatable({"query": {"key": f.key(query="?ttl=10m"), "ttl": "10m"}})],
     "batch": [
         lambda f: repeatable(body(operations=[SET])),
@@ -80,9 +84,10 @@ REST = {
                 {"type": "delete_prefix", "prefix_b64": "a"},
             ]
         ),
-        lambda f: body(operations=bounded_and_claiming()),
+        lambda f: for_all_keys(body(operations=bounded_and_claiming())),
     ],
     "txn": [
+        lambda f: for_all_keys(body(then=[SET])),
         lambda f: repeatable(body(**{"if": [{"key": "a", "exists": False}], "then": [SET]})),
         lambda f: body(
             **{
@@ -124,6 +129,7 @@ REST = {
         lambda f: repeatable(body(key=f.key(), to="now")),
         lambda f: body(prefix="reverted", to="now", dry_run=True, if_unchanged_since=f.revision()),
         lambda f: body(prefix_b64="reverted", to="now"),
+        lambda f: for_all_keys(body(prefix="reverted", undo=f.revision())),
     ],
     "compact": [lambda f: body(to="now", dry_run=True)],
     # takes over an import, but there is none
@@ -147,6 +153,7 @@ REST = {
     "finalizeUpgrade": [plain],
     "getRole": [lambda f: {"path": {"role": "guest"}}],
     "putRole": [
+        lambda f: {"path": {"role": "same"}, **body(role="same", permissions=[{"all": True, "access": "read"}])},
         lambda f: repeatable(
             {
                 "path": {"role": fresh()},

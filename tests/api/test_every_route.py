@@ -339,7 +339,7 @@ class Fixture(SecureCluster):
             for role in self.ask("GET", "/auth/roles")["roles"]:
                 if role["role"] not in ("guest", "root"):
                     self.etcd("auth/role/delete", role=role["role"])
-        self.ask("DELETE", "/kv?prefix=")
+        self.ask("DELETE", "/kv?prefix=", **{"Holdfast-All-Keys": "true"})
 
 
 # ---- the test

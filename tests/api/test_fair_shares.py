@@ -34,7 +34,7 @@ class Shares(unittest.TestCase):
         self.node = self.cluster.start().wait_ready()
 
     def identity(self, name):
-        auth.set_role(self.node, name, {"prefix": "", "access": "read"})
+        auth.set_role(self.node, name, {"all": True, "access": "read"})
         token = auth.make_token(self.node, name, name)["token"]
         self.assertEqual(
             self.node.request("GET", "/kv/ready", headers={"Authorization": f"Bearer {token}"}).status, 200
@@ -138,7 +138,7 @@ class Strangers(Shares):
             return streams
 
         self.start(*flags, secured=True)
-        auth.set_role(self.node, "user", {"prefix": "", "access": "read"})
+        auth.set_role(self.node, "user", {"all": True, "access": "read"})
         token = auth.make_token(self.node, "user", "user")["token"]  # its first use is a watch
         streams = [stream for _ in range(connections) for stream in watch()]
         for i in range(60):
@@ -254,7 +254,7 @@ class Backlogs(Shares):
 
     def check_root_overtakes(self, method, backlog, root_method, **request):
         self.start(*self.NO_DEADLINE, "--memory=1GiB", secured=True)
-        auth.set_role(self.node, "guest", {"prefix": "", "access": "write"})
+        auth.set_role(self.node, "guest", {"all": True, "access": "write"})
         guest, channel, root = auth.make_token(self.node, "guest", "guest")["token"], self.channel(), self.channel()
         for first in range(0, 20_000, 1000):
             puts = [{"request_put": {"key": b"k/%05d" % i}} for i in range(first, first + 1000)]

@@ -4,8 +4,8 @@ INVALID = "none malformed unknown revoked expired wrong_secret wrong_name".split
 # Identities, and the permissions of the role that each has.
 ROLES = {
     "nothing": [],
-    "reader": [{"prefix": "", "access": "read"}],
-    "writer": [{"prefix": "", "access": "write"}],
+    "reader": [{"all": True, "access": "read"}],
+    "writer": [{"all": True, "access": "write"}],
     "members": [{"admin": ["members"]}],
     "backup": [{"admin": ["backup"]}],
     "auth": [{"admin": ["auth"]}],
@@ -22,14 +22,14 @@ ALLOWED = {
     "DELETE /kv/{key}": ("DELETE", "/kv/a", None, WRITE),
     "GET /kv": ("GET", "/kv", None, READ),
     "PUT /kv?key=": ("PUT", "/kv?key=a", {"value": "1"}, WRITE),
-    "DELETE /kv": ("DELETE", "/kv?prefix=", None, WRITE),
+    "DELETE /kv": ("DELETE", "/kv?prefix=a", None, WRITE),
     "POST /touch": ("POST", "/touch?key=none&ttl=1h", None, WRITE),
     "GET /watch": ("GET", "/watch?wait=100ms", None, READ),
     "POST /watch/cookie": ("POST", "/watch/cookie", None, VALID),
     "DELETE /watch/cookie": ("DELETE", "/watch/cookie", None, EVERYBODY),
     "GET /history": ("GET", "/history?prefix=", None, READ),
     "GET /usage": ("GET", "/usage", None, VALID),
-    "POST /revert": ("POST", "/revert", {"prefix": "", "to": "now"}, WRITE),
+    "POST /revert": ("POST", "/revert", {"prefix": "a", "to": "now"}, WRITE),
     "POST /compact": ("POST", "/compact", {"to": 1}, ["operate", "root"]),
     "POST /batch": ("POST", "/batch", {"operations": [{"type": "get", "key": "a"}]}, READ),
     "POST /txn": (

@@ -271,7 +271,7 @@ class NewToken(unittest.TestCase):
         self.cluster.extra, self.cluster.token = root_file(self.cluster), ROOT
         self.leader = self.enterContext(self.cluster).wait_ready()
         self.node, self.other = self.cluster.followers()
-        make_role(self.leader, "app", {"prefix": "", "access": "write"})
+        make_role(self.leader, "app", {"all": True, "access": "write"})
 
     def expect_new_tokens_to_work(self, name, prepare):
         paths = "/status", "/health", "/kv", "/kv?consistency=stale", "/v3/maintenance/status", "/v3/kv/range"
@@ -400,7 +400,7 @@ class Limits(unittest.TestCase):
                 "it takes roles",
                 lambda: (
                     node.request(
-                        "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT
+                        "PUT", "/auth/roles/app", '{"permissions":[{"all":true,"access":"write"}]}', AS_ROOT
                     ).status
                     == 201
                 ),
@@ -423,7 +423,7 @@ class Limits(unittest.TestCase):
                 "it takes roles",
                 lambda: (
                     node.request(
-                        "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT
+                        "PUT", "/auth/roles/app", '{"permissions":[{"all":true,"access":"write"}]}', AS_ROOT
                     ).status
                     == 201
                 ),
@@ -513,7 +513,7 @@ class Limits(unittest.TestCase):
                 "it takes roles",
                 lambda: (
                     node.request(
-                        "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT
+                        "PUT", "/auth/roles/app", '{"permissions":[{"all":true,"access":"write"}]}', AS_ROOT
                     ).status
                     == 201
                 ),

@@ -37,7 +37,7 @@ class KeyPrivacy(SharedCluster):
         cls.tokens = {}
         for name, *permissions in [
             ("guest", {"prefix": "own/", "access": "write"}),
-            ("reader", {"prefix": "", "access": "read"}),
+            ("reader", {"all": True, "access": "read"}),
             ("operator", {"admin": ["operate", "members"]}),
             ("backup", {"admin": ["backup"]}),
         ]:

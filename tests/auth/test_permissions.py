@@ -201,7 +201,8 @@ class Permissions(unittest.TestCase):
 
     def test_deletes_need_permission_for_the_whole_prefix(self):
         self.expect("served", "DELETE", "/kv?prefix=app/")
-        for path in "/kv?prefix=", "/kv?prefix=app", "/kv?prefix=conf", "/kv/conf", "/kv?key=conf":
+        self.assertEqual(self.ask("app", "DELETE", "/kv?prefix=", None, {"Holdfast-All-Keys": "true"}).status, 403)
+        for path in "/kv?prefix=app", "/kv?prefix=conf", "/kv/conf", "/kv?key=conf":
             self.expect("forbidden", "DELETE", path)
 
     def test_a_batch_needs_permission_for_each_operation(self):
@@ -214,7 +215,7 @@ class Permissions(unittest.TestCase):
             {"type": "set", "key": "conf", "value": "2"},
             {"type": "delete", "key": "b"},
             {"type": "delete_prefix", "prefix": "app"},
-            {"type": "delete_prefix", "prefix": ""},
+            {"type": "delete_prefix", "prefix": "a"},
             {"type": "set", "key": "b", "value": "", "if_revision": 99},
             {"type": "add", "key": "conf", "by": 0},
             {"type": "list", "prefix": "app"},

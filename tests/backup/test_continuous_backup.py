@@ -43,7 +43,7 @@ class ContinuousBackup(BackupTest):
         lease = ask(node, "POST", "/leases", {"ttl": "1h"}).json()["lease"]
         put(node, "leased", query=f"?lease={lease}")
         revision = put(node, "month", query=f"?ttl={DAYS_30_MS}ms")
-        ask(node, "PUT", "/auth/roles/then", {"permissions": [{"prefix": "", "access": "read"}]})
+        ask(node, "PUT", "/auth/roles/then", {"permissions": [{"all": True, "access": "read"}]})
         ask(node, "POST", "/auth/tokens", {"name": "then", "roles": ["then"]})
         moment = now()
         for path in "/auth/tokens/then", "/auth/roles/then", f"/leases/{lease}", "/kv/month":

@@ -90,7 +90,7 @@ def admit_clients(cluster, leader):
     """With authentication, the clients get an ordinary token, which the nodes check for each request."""
     if cluster.token is None:
         return
-    role = {"permissions": [{"prefix": "", "access": "write"}]}
+    role = {"permissions": [{"all": True, "access": "write"}]}
     response = ask(leader, "PUT", "/auth/roles/client", role)
     assert response.status < 300, response
     for number in range(10):  # a request whose response was lost may have taken the name

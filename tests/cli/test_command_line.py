@@ -384,7 +384,7 @@ class AllKeys(unittest.TestCase):
                 self.assertEqual(db.count(), 0)
             db.put("key", "")
             _, screen = run_on_terminal("delete", "--all", env={**os.environ, **at})
-            self.assertRegex(screen, r"to undo: holdfast revert .*--to=\d+ --all\n")
+            self.assertRegex(screen, r"to undo: holdfast revert .*--undo=\d+ --all\n")
 
 
 class Timeouts(unittest.TestCase):

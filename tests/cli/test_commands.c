@@ -672,12 +672,24 @@ TEST(a_role_is_printed_in_the_syntax_that_sets_it)
                                "{\"admin\":[\"members\",\"backup\"]}]}";
     fake_respond(fake, 200, NULL, role);
     ck_assert_int_eq(
-        run("role", "set", "a pp", "read:app/", "write=a:b=c", "read:", "admin:members,backup"), 0);
+        run("role", "set", "a pp", "read:app/", "write=a:b=c", "all:read", "admin:members,backup"),
+        0);
     struct fake_request request = fake_request(fake, 0);
     ck_assert_str_eq(request.method, "PUT");
     expect_target(0, "/auth/roles/%61%20%70%70?");
-    ck_assert_ptr_nonnull(strstr(request.body, strchr(role, '[')));
-    ck_assert_ptr_nonnull(strstr(out, "app read:app/ write=a:b=c read: admin:members,backup\n"));
+    ck_assert_str_eq(request.body, "{\"permissions\":[{\"prefix\":\"app/\",\"access\":\"read\"},"
+                                   "{\"key\":\"a:b=c\",\"access\":\"write\"},"
+                                   "{\"start_b64\":\"AA==\",\"access\":\"read\"},"
+                                   "{\"admin\":[\"members\",\"backup\"]}]}");
+    ck_assert_ptr_nonnull(strstr(out, "app read:app/ write=a:b=c all:read admin:members,backup\n"));
+}
+
+TEST(an_undo_at_a_node_of_the_last_release_names_the_plain_revert)
+{
+    fake_respond(fake, 400, NULL,
+                 "{\"error\":{\"code\":\"bad_request\",\"message\":\"unknown member\"}}");
+    ck_assert_int_ne(run("revert", "--undo=8", "--prefix=a b/"), 0);
+    ck_assert_ptr_nonnull(strstr(err, " --to=7 --prefix='a b/'\n"));
 }
 
 TEST(token_creation_prints_only_the_secret)

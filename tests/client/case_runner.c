@@ -360,6 +360,7 @@ static struct holdfast_result *run(struct holdfast *db, const char *name, const 
         struct holdfast_revert revert = HOLDFAST_REVERT_INIT;
         revert.prefix = bytes(json, "prefix");
         revert.to = text(json, "to");
+        revert.undo = number(json, "undo");
         return holdfast_revert(db, &revert, &call);
     }
     struct ops all = { .n = 0 };

@@ -95,7 +95,7 @@ const CALLS = {
       await db.txn({ if: tests.map(comparison), then: then.map(operation), else: otherwise.map(operation) }, rest),
     ),
   history: async ({ key, prefix, ...rest }) => (await db.history(key ?? { prefix }, rest)).map(item),
-  revert: ({ prefix, to }) => db.revert({ prefix }, { to }),
+  revert: ({ prefix, to, undo }) => db.revert({ prefix }, { to, undo }),
   compact: ({ to }) => db.compact(to),
   lock: ({ name, ...rest }) => db.withLock(name, rest, () => true),
   async watch({ prefix, ...rest }) {

@@ -333,7 +333,7 @@ class Cases(unittest.TestCase):
     def check(self, make_runner, omitted=None):
         variables, failures = {}, []
         with Cluster(1) as cluster, make_runner(node := cluster.wait_ready()) as run:
-            node.request("DELETE", "/kv?prefix=")
+            node.request("DELETE", "/kv?prefix=", headers={"Holdfast-All-Keys": "true"})
             for line, call, arguments, wanted in read_cases():
                 if call == omitted:
                     continue

@@ -27,7 +27,9 @@ EVERY_PHASE = env_int("HOLDFAST_EVERY_PHASE", 0)
 LINEAR = os.path.join(os.environ.get("top_builddir", "."), "tests/linear/holdfast-linear")
 # By the cluster version that introduced them: method, path and body.
 NEW_WRITES = {
-    3: [],
+    3: [
+        ("POST", "/revert", {"prefix": "undone/", "undo": 2}),
+    ],
     NEWEST + 1: [("PUT", "/kv/next/key", {"value": "1"})],
 }
 

@@ -99,9 +99,10 @@ class EverydayTasks(SharedCluster):
         self.follow(
             UNDO,
             "Find the mistake in the history",
-            "Revert the keys",
+            "Undo one change",
+            "Return to an earlier state",
             "Copy the keys from a backup",
-            replace={"=3": f"={int(mistake[1]) - 1}", "revision 1 to": "... to"},
+            replace={"=4": f"={mistake[1]}", "=3": f"={int(mistake[1]) - 1}", "revision 1 to": "... to"},
         )
 
     def test_configure(self):

@@ -87,7 +87,7 @@ class Table(unittest.TestCase):
         )
         cls.cluster.wait_announced()
         cls.run_client("put", "secret", SECRET)
-        cls.run_client("role", "set", "app", "write:", "admin:backup")
+        cls.run_client("role", "set", "app", "all:write", "admin:backup")
         cls.run_client("role", "set", "guest", "read:guest/")
         cls.tokens = {
             name: cls.run_client("token", "create", name, f"--role={name}").strip() for name in ("app", "guest")

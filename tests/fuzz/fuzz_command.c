@@ -42,6 +42,7 @@ static void check_op(const struct kv_op *op, uint32_t left)
     FUZZ_MUST(op->condition == CONDITION_REVISION || op->type == KV_REVERT || op->revision == 0);
     FUZZ_MUST(op->lease == 0 ? !claims || op->dry_run : puts || op->type == KV_ADD);
     FUZZ_MUST(op->type == KV_ADD || (!op->has_min && !op->has_max));
+    FUZZ_MUST(!op->undo || (op->type == KV_REVERT && op->revision == 0));
     FUZZ_MUST(op->type == KV_REVERT ? op->as_of != 0 && left == 0
                                     : op->as_of == 0 || op->deferrable);
 }

@@ -277,6 +277,49 @@ TEST(a_revert_pauses_between_large_values_and_stays_within_the_quota)
     machine_fini(&m);
 }
 
+static struct kv_op op_undo(const char *prefix, uint64_t revision)
+{
+    struct kv_op op = op_revert(prefix, revision - 1);
+    op.undo = true;
+    return op;
+}
+
+/* Returns the cost of undoing the delete of one key, after `others` keys have been created and
+ * another key of that revision has changed as often. */
+static uint64_t work_of_undo(int others)
+{
+    struct machine m;
+    char key[32];
+    machine_init(&m);
+    set(&m, "k/busy", "first");
+    set(&m, "k/quiet", "first");
+    uint64_t mistake = apply_one(&m, op_delete_prefix("k/"))->revision;
+    for (int i = 0; i < others; i++) {
+        (void)snprintf(key, sizeof key, "k/%d", i);
+        set(&m, key, "later");
+        set(&m, "k/busy", "later");
+    }
+    machine_flush(&m);
+    uint64_t before = statemachine_rows_work(m.sm);
+    const struct kv_result *result = apply_one(&m, op_undo("k/", mistake))->results;
+    ck_assert(m.result.err == OK && result->put == 1 && result->skipped == 1);
+    uint64_t work = statemachine_rows_work(m.sm) - before;
+    machine_fini(&m);
+    return work;
+}
+
+TEST(the_cost_of_an_undo_depends_neither_on_other_keys_nor_on_later_changes)
+{
+    ck_assert_uint_lt(work_of_undo(2000), 2 * work_of_undo(1));
+}
+
+TEST(an_undo_has_no_condition)
+{
+    struct kv_op op = op_undo("k", 2);
+    op.revision = 2;
+    ck_assert_ptr_null(command_encode_program(&op, 1));
+}
+
 TEST(a_revert_is_alone_in_its_program_and_has_a_revision)
 {
     struct kv_op ops[] = { op_revert("k", 1), op_get("k") };

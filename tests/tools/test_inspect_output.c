@@ -317,6 +317,8 @@ TEST(the_options_of_operations_are_shown)
     expect_op((struct kv_op){ KV_REVERT, .as_of = 4, .revision = 8 },
               "revert key=\"k\" revision=4 if_unchanged_since=8",
               "\"revision\":4,\"if_unchanged_since\":8");
+    expect_op((struct kv_op){ KV_REVERT, .as_of = 4, .undo = true }, "revert key=\"k\" undo=5",
+              "\"undo\":5");
     expect_op((struct kv_op){ KV_SET, .condition = CONDITION_EXISTS, .keep_value = true },
               "keep_value if_exists", "\"keep_value\":true,\"if_exists\":true");
     expect_op((struct kv_op){ KV_SET, .keep_lease = true }, "keep_lease", "\"keep_lease\":true");

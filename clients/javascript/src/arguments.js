@@ -76,7 +76,7 @@ export function whenText(when) {
 }
 
 /**
- * Refuses an empty prefix for a write.  To a node it means all keys, and it is usually a mistake.
+ * Refuses an empty prefix for a write, which is usually a variable that was not set.
  * @param {import("../index.js").Data} prefix
  * @param {string} advice
  */

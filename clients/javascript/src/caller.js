@@ -26,6 +26,7 @@ import { now, sleepUntil, stopwatch } from "./timers.js";
  * @property {string} path Already percent-encoded.
  * @property {Query} [query] Members that are undefined or false are left out.
  * @property {Uint8Array | Record<string, unknown>} [body]
+ * @property {boolean} [allKeys] Confirms to the node that an empty prefix is no mistake.
  * @property {string} [idempotencyKey] A key that the application has chosen, or that was used before.
  * @property {string} [token] The token with which `idempotencyKey` was used before.
  * @property {boolean} [isKeyBrief] True if `idempotencyKey` will not be used again.
@@ -286,6 +287,7 @@ export class Caller {
     const headers = {};
     const { body, timeoutMs = this.timeoutMs } = request;
     if (body) headers["Content-Type"] = isBytes(body) ? "application/octet-stream" : "application/json";
+    if (request.allKeys) headers["Holdfast-All-Keys"] = "true";
     if (request.kind === "keyed")
       headers["Idempotency-Key"] = visibleAscii(
         "idempotency key",

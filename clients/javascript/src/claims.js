@@ -10,7 +10,7 @@ export const makesClaim = ({ type, to, to_b64 }) => type === "pop" && (to ?? to_
 
 /**
  * @param {import("./caller.js").Caller} caller
- * @param {{ path: string, body: Record<string, unknown>, idempotencyKey: string, token?: string }} request
+ * @param {{ path: string, body: Record<string, unknown>, allKeys: boolean, idempotencyKey: string, token?: string }} request
  */
 export async function giveBackClaims(caller, request) {
   /** @param {{ path: string, body: Record<string, unknown>, idempotencyKey?: string }} what */

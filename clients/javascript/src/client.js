@@ -180,8 +180,8 @@ export class BaseClient {
    */
   async #deleteUnder(prefix, options) {
     checkOptions(options, WRITE);
-    const query = { prefix: toBytes(prefix) };
-    return (await this.#caller.call({ kind: "keyed", method: "DELETE", path: "/kv", query, ...common(options) }))
+    const keys = { query: { prefix: toBytes(prefix) }, allKeys: prefix === "" };
+    return (await this.#caller.call({ kind: "keyed", method: "DELETE", path: "/kv", ...keys, ...common(options) }))
       .deleted;
   }
 
@@ -248,11 +248,13 @@ export class BaseClient {
 
   /** @type {Api["revert"]} */
   async revert(keys, options) {
-    checkOptions(options, [...WRITE, "to", "dryRun", "ifUnchangedSince"]);
-    const { to, dryRun, ifUnchangedSince } = options;
+    checkOptions(options, [...WRITE, "to", "undo", "dryRun", "ifUnchangedSince"]);
+    const { to, undo, dryRun, ifUnchangedSince } = options;
+    if ((to === undefined) === (undo === undefined)) throw new TypeError("a revert takes one of to and undo");
     const body = {
       ...revertedKeys(keys),
-      to: whenText(to),
+      to: to === undefined ? to : whenText(to),
+      undo: optionalInteger(undo),
       dry_run: dryRun,
       if_unchanged_since: optionalInteger(ifUnchangedSince),
     };
@@ -262,6 +264,7 @@ export class BaseClient {
         method: "POST",
         path: "/revert",
         body,
+        allKeys: !isData(keys) && "allKeys" in keys && keys.allKeys,
         ...common(options),
       }),
     );
@@ -291,11 +294,12 @@ export class BaseClient {
     const onlyReads =
       options.idempotencyKey === undefined && operations.every(({ type }) => type === "get" || type === "list");
     const claims = operations.some(makesClaim);
+    const allKeys = operations.includes(op.deleteAll());
     /** @param {import("./caller.js").Unfinished} state */
     const onUnfinished = ({ idempotencyKey, token, maybeApplied }) => {
       // With a key of its own, the application can still fetch the result.
       if (claims && maybeApplied && idempotencyKey && options.idempotencyKey === undefined)
-        this.#caller.chores.add(caller => giveBackClaims(caller, { path, body, idempotencyKey, token }));
+        this.#caller.chores.add(caller => giveBackClaims(caller, { path, body, allKeys, idempotencyKey, token }));
     };
     return readTxn(
       await this.#caller.call({
@@ -303,6 +307,7 @@ export class BaseClient {
         method: "POST",
         path,
         body,
+        allKeys,
         claims,
         onUnfinished,
         ...common(options),

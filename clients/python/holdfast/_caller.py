@@ -54,6 +54,7 @@ class Request:
     brief_key: bool = False  # `key` will not be used again
     claims: bool = False  # its result may be needed long after it, to give claims back
     no_retry: bool = False  # cannot be repeated safely
+    all_keys: bool = False  # confirms to the node that an empty prefix is no mistake
     streams: bool = False
     urgent: bool = False  # renews or ends a lease, so it must not wait behind other requests
     wait: float = 0.0  # for how long it may wait until it can succeed; the timeout begins after that
@@ -78,6 +79,8 @@ class Request:
             body, kind = json.dumps(self.body, ensure_ascii=False).encode(), "json"
         if self.method in ("PUT", "POST"):
             headers = headers | {"Content-Type": f"application/{kind}", "Content-Length": str(len(body))}
+        if self.all_keys:
+            headers = headers | {"Holdfast-All-Keys": "true"}
         target = urllib.parse.quote(to_bytes(self.path)) + ("?" + query if query else "")
         lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
         return b"%s%s" % (f"{self.method} {target} HTTP/1.1\r\n{lines}\r\n".encode(), body)

@@ -30,6 +30,7 @@ async def _settle(caller: Caller, request: Request) -> Any:
         key=request.sent_key,
         token=request.sent_token,
         brief_key=True,
+        all_keys=request.all_keys,
     )
     try:
         # An empty transaction uses up the idempotency key, so the request can no longer be applied.

@@ -17,6 +17,7 @@ from ._nodes import Nodes
 from ._values import (
     Consistency,
     Data,
+    DeleteAll,
     Duration,
     Item,
     Json,
@@ -120,6 +121,7 @@ class BaseClient:
             self._caller,
             Request("POST", path, {}, body, keyed=keyed, key=key, wait=wait, claims=any(map(makes_claim, operations))),
         )
+        request.all_keys = any(isinstance(operation, DeleteAll) for operation in operations)
         try:
             return read_txn(await caller.call(request))
         except BaseException:
@@ -208,8 +210,8 @@ class AsyncClient(BaseClient):
 
     async def delete_all(self, *, idempotency_key: str | None = None) -> int:
         """Deletes every key atomically, and returns their number."""
-        query = {"prefix": ""}
-        return int((await self._write("DELETE", "/kv", query, None, idempotency_key))["deleted"])
+        request = Request("DELETE", "/kv", {"prefix": ""}, keyed=True, key=idempotency_key, all_keys=True)
+        return int((await self._caller.call(request))["deleted"])
 
     async def add(
         self,
@@ -359,23 +361,30 @@ class AsyncClient(BaseClient):
         key: Data | None = None,
         *,
         prefix: Data | None = None,
-        to: When,
+        to: When | None = None,
+        undo: int | None = None,
         all_keys: bool = False,
         dry_run: bool = False,
         if_unchanged_since: int | None = None,
         idempotency_key: str | None = None,
     ) -> Reverted:
-        """Makes a key, a non-empty prefix or all keys what they were then, as one new revision."""
+        """Makes a key, a non-empty prefix or all keys what they were then, as one new revision.
+
+        undo: in place of `to`, the one revision to undo. Keys that have changed since are skipped.
+        """
+        if (to is None) == (undo is None):
+            raise ValueError("give one of to and undo")
         if (key is not None) + (prefix is not None) + bool(all_keys) != 1:
             raise ValueError("give one of key, prefix and all_keys=True")
         if key is None:
             prefix = "" if prefix is None else changed_prefix(prefix, "all_keys=True")
-        body: Json = {"to": when_text(to), "dry_run": dry_run}
+        body: Json = {"undo": undo} if to is None else {"to": when_text(to)}
+        body["dry_run"] = dry_run
         for name, data in ("key", key), ("prefix", prefix):
             body.update({} if data is None else member(name, data))
         if if_unchanged_since is not None:
             body["if_unchanged_since"] = if_unchanged_since
-        request = Request("POST", "/revert", {}, body, keyed=not dry_run, key=idempotency_key)
+        request = Request("POST", "/revert", {}, body, keyed=not dry_run, key=idempotency_key, all_keys=all_keys)
         return read_reverted(await self._caller.call(request))
 
     async def compact(self, to: When, *, dry_run: bool = False) -> int:

@@ -42,7 +42,7 @@ def member(name: str, data: Data) -> Json:
 
 
 def changed_prefix(prefix: Data, for_all_keys: str) -> Data:
-    """Refuses an empty prefix for a write: to a node it means all keys, and it is usually a mistake."""
+    """Refuses an empty prefix for a write, which is usually a variable that was not set."""
     if not to_bytes(prefix):
         raise ValueError(f"the prefix is empty; to change all keys, use {for_all_keys}")
     return prefix

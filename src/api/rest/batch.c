@@ -162,7 +162,7 @@ static void batch_reply(struct call *call)
 
 /* ---- The requests */
 
-static bool operations_fit(const struct call *call, uint32_t n, struct problem *problem)
+static bool check_operations(const struct call *call, uint32_t n, struct problem *problem)
 {
     size_t size = 0;
     if (call->parameters.wait_ms != 0 && n > WAITING_OPS_MAX)
@@ -171,7 +171,8 @@ static bool operations_fit(const struct call *call, uint32_t n, struct problem *
                            WAITING_OPS_MAX);
     for (const struct kv_op *op = call->worker->ops; op < call->worker->ops + n; op++)
         size += op->key.size + op->to.size + op->value.size;
-    return kv_request_fits(call, "the keys and values have", size, problem);
+    return kv_request_fits(call, "the keys and values have", size, problem) &&
+           kv_check_all_keys(call, call->worker->ops, n, problem);
 }
 
 static bool has_pop(const struct kv_op *ops, uint32_t n)
@@ -209,7 +210,7 @@ void batch_post(struct call *call)
         tree = kv_parse_body(call, &problem);
         is_parsed = tree != NULL && batch_read(tree, ops, &n, &problem);
     }
-    if (is_parsed && operations_fit(call, n, &problem))
+    if (is_parsed && check_operations(call, n, &problem))
         submit_command(call, command_encode_program(ops, n), has_pop(ops, n));
     else
         call_fail_example(call, &problem, example);
@@ -226,7 +227,7 @@ void txn_post(struct call *call)
     struct problem problem;
     struct cJSON *tree = kv_parse_body(call, &problem);
     if (tree != NULL && txn_read(tree, &txn, &problem) &&
-        operations_fit(call, txn.n_if + txn.n_then + txn.n_else, &problem)) {
+        check_operations(call, txn.n_if + txn.n_then + txn.n_else, &problem)) {
         call->is_txn = true;
         call->n_if = txn.n_if;
         call->n_then = txn.n_then;

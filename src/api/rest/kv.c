@@ -290,6 +290,25 @@ void kv_touch(struct call *call)
 
 /* ---- DELETE */
 
+/* An empty prefix is usually a variable that was not set.  The confirmation is a header, because
+ * nodes of 0.2.0 refuse an unknown parameter or member, and a client cannot choose its node. */
+bool kv_check_all_keys(const struct call *call, const struct kv_op *ops, size_t n,
+                       struct problem *problem)
+{
+    for (const struct kv_op *op = ops; op < ops + n; op++) {
+        bool removes_data = op->type == KV_DELETE || op->type == KV_POP || op->type == KV_REVERT;
+        if (!removes_data || op->key.size > 0)
+            continue;
+        const char *header = http_request_header(call->http, "Holdfast-All-Keys");
+        const char *verb = op->type == KV_DELETE ? "delete every" : "revert every";
+        return (header != NULL && strcmp(header, "true") == 0) ||
+               problem_set(problem, ERR_BAD_REQUEST,
+                           "if that is intended, add the header Holdfast-All-Keys: true",
+                           "an empty prefix would %s key", op->type == KV_POP ? "pop any" : verb);
+    }
+    return true;
+}
+
 static void delete_done(struct call *call)
 {
     struct json out;
@@ -320,7 +339,8 @@ void kv_delete(struct call *call)
         return;
     op.scope = by_prefix ? SCOPE_PREFIX : SCOPE_KEY;
     op.key = by_prefix ? call->parameters.prefix : call->key;
-    if (!parameters_condition(call->http, &call->parameters, &op, &problem))
+    if (!parameters_condition(call->http, &call->parameters, &op, &problem) ||
+        !kv_check_all_keys(call, &op, 1, &problem))
         call_fail(call, &problem);
     else if (by_prefix && op.condition != CONDITION_NONE)
         call_fail_err(call, ERR_BAD_REQUEST,
@@ -338,7 +358,7 @@ void kv_collection_delete(struct call *call)
     else
         call_reject(call, ERR_BAD_REQUEST,
                     "DELETE /kv/hello deletes one key, DELETE /kv?prefix=app/ all keys with that "
-                    "prefix, DELETE /kv?prefix= all keys",
+                    "prefix",
                     given == 0 ? "DELETE needs a key or a prefix"
                                : "parameters \"key\" and \"prefix\" cannot be combined");
 }

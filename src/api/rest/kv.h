@@ -8,6 +8,7 @@
 
 struct call;
 struct http_request;
+struct kv_op;
 struct problem;
 
 /* Returns true if the request's Accept header lists the media type `type`. */
@@ -26,5 +27,9 @@ struct cJSON *kv_parse_body(struct call *call, struct problem *problem);
  * this check always fits into one log entry. */
 bool kv_request_fits(const struct call *call, const char *subject, size_t size,
                      struct problem *problem);
+/* Returns false, with the error in `problem`, if one of the `n` operations deletes, pops or reverts
+ * with an empty prefix, and the request does not say in a header that it means all keys. */
+bool kv_check_all_keys(const struct call *call, const struct kv_op *ops, size_t n,
+                       struct problem *problem);
 
 #endif

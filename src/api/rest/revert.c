@@ -1,9 +1,10 @@
 /* revert.c - POST /revert restores a key, or all keys with a prefix, to their values at an earlier
- * revision.
+ * revision, or undoes one revision.
  *
  * The handler first translates the request's JSON field "to" (a revision, a time or an age) into a
- * revision.  Then it submits a command with one KV_REVERT operation.  A dry run is a read-only
- * command, which does not enter the Raft log. */
+ * revision.  The target of an "undo" is the revision before the one that it names.  Then the
+ * handler submits a command with one KV_REVERT operation.  A dry run is a read-only command, which
+ * does not enter the Raft log. */
 #include <api/api.h>
 #include <api/call.h>
 #include <api/problem.h>
@@ -107,6 +108,8 @@ static void fail_revision(struct call *call)
     struct when when = { WHEN_REVISION, op->as_of };
     if (op->as_of == NO_SUCH_REVISION)
         when = reverting->to;
+    else if (op->undo && call->op.err == ERR_OUT_OF_RANGE)
+        when.value++;
     else if (op->revision != 0 && (call->op.err == ERR_OUT_OF_RANGE || op->revision < op->as_of))
         when.value = op->revision;
     call_resolve(call, when, on_revision_examined);
@@ -126,6 +129,18 @@ static void fail_no_space(struct call *call)
     call_fail_with(call, &(struct failure){ &problem, OUTCOME_NOT_APPLIED, .is_final = true });
 }
 
+static void fail_not_finalized(struct call *call)
+{
+    const struct reverting *reverting = call->ctx;
+    struct problem problem;
+    problem_set(&problem, ERR_NOT_FINALIZED, "", "%s", err_text(ERR_NOT_FINALIZED));
+    snprintf(problem.hint, sizeof problem.hint,
+             "until then, revert a key or a prefix with \"to\":%" PRIu64
+             " in place of \"undo\"; preview that first, because it also reverts later changes",
+             reverting->to.value);
+    call_fail(call, &problem);
+}
+
 static void on_reverted(struct call *call)
 {
     const struct reverting *reverting = call->ctx;
@@ -136,6 +151,8 @@ static void on_reverted(struct call *call)
     else if (err == ERR_CONDITION_FAILED)
         call_reject(call, err, "GET /history shows the changes; preview the revert again",
                     "the keys have changed since revision %" PRIu64, reverting->op.revision);
+    else if (err == ERR_NOT_FINALIZED)
+        fail_not_finalized(call);
     else if (err == ERR_NO_SPACE && call->is_write)
         fail_no_space(call);
     else if (err == OK && result->n != 1)
@@ -167,11 +184,13 @@ static void on_target_resolved(struct call *call)
 
 /* ---- The request */
 
-enum { KEY, KEY_B64, PREFIX, PREFIX_B64, TO, DRY_RUN, IF_UNCHANGED_SINCE, MEMBERS };
+enum { KEY, KEY_B64, PREFIX, PREFIX_B64, TO, UNDO, DRY_RUN, IF_UNCHANGED_SINCE, MEMBERS };
 
-static bool read_scope(const struct json_value *values, struct kv_op *op, struct problem *problem)
+static bool read_scope(const struct call *call, const struct json_value *values, struct kv_op *op,
+                       struct problem *problem)
 {
     int given = 0;
+    op->scope = SCOPE_PREFIX;
     for (int i = KEY; i <= PREFIX_B64; i++) {
         if (!values[i].present)
             continue;
@@ -179,30 +198,45 @@ static bool read_scope(const struct json_value *values, struct kv_op *op, struct
         op->key = values[i].text;
         op->scope = i < PREFIX ? SCOPE_KEY : SCOPE_PREFIX;
     }
+    if (given == 0 && values[UNDO].present)
+        return true;
     if (given != 1)
         return problem_invalid(problem, "give exactly one of \"key\", \"key_b64\", \"prefix\" and "
                                         "\"prefix_b64\"");
-    return problem_check_key(problem, "", op->key, op->scope == SCOPE_PREFIX);
+    return problem_check_key(problem, "", op->key, op->scope == SCOPE_PREFIX) &&
+           kv_check_all_keys(call, op, 1, problem);
 }
 
-static bool read_revert(struct reverting *out, struct problem *problem)
+static bool read_target(const struct json_value *values, struct reverting *out,
+                        struct problem *problem)
+{
+    if (!values[UNDO].present)
+        return past_read_when(&values[TO], "to", &out->to, problem);
+    if (values[TO].present || values[IF_UNCHANGED_SINCE].present)
+        return problem_invalid(problem, "members \"undo\" and \"%s\" cannot be combined",
+                               values[TO].present ? "to" : "if_unchanged_since");
+    if (values[UNDO].count <= 1)
+        return problem_invalid(problem, "member \"undo\" must be the revision of a change, which "
+                                        "is above 1; GET /history lists them");
+    out->op.undo = true;
+    out->to = (struct when){ WHEN_REVISION, values[UNDO].count - 1 };
+    return true;
+}
+
+static bool read_revert(const struct call *call, struct reverting *out, struct problem *problem)
 {
     static const struct json_member_spec specs[MEMBERS] = {
-        { "key", JSON_STRING },
-        { "key_b64", JSON_BASE64 },
-        { "prefix", JSON_STRING },
-        { "prefix_b64", JSON_BASE64 },
-        { "to", JSON_ANY },
-        { "dry_run", JSON_BOOL },
-        { "if_unchanged_since", JSON_COUNT },
+        { "key", JSON_STRING },    { "key_b64", JSON_BASE64 },
+        { "prefix", JSON_STRING }, { "prefix_b64", JSON_BASE64 },
+        { "to", JSON_ANY },        { "undo", JSON_COUNT },
+        { "dry_run", JSON_BOOL },  { "if_unchanged_since", JSON_COUNT },
     };
     struct json_value values[MEMBERS];
     const struct json_value *since = &values[IF_UNCHANGED_SINCE];
-    if (!json_read_object(out->tree, specs, MEMBERS, "", values, problem) ||
-        !read_scope(values, &out->op, problem) ||
-        !past_read_when(&values[TO], "to", &out->to, problem))
-        return false;
     out->op.type = KV_REVERT;
+    if (!json_read_object(out->tree, specs, MEMBERS, "", values, problem) ||
+        !read_scope(call, values, &out->op, problem) || !read_target(values, out, problem))
+        return false;
     out->op.dry_run = values[DRY_RUN].present && values[DRY_RUN].count != 0;
     out->op.revision = since->present ? since->count : 0;
     return !since->present || since->count > 0 ||
@@ -218,7 +252,7 @@ void revert_post(struct call *call)
     struct problem problem;
     call->clear_ctx = clear_reverting;
     reverting->tree = kv_parse_body(call, &problem);
-    if (reverting->tree == NULL || !read_revert(reverting, &problem)) {
+    if (reverting->tree == NULL || !read_revert(call, reverting, &problem)) {
         call_fail_example(call, &problem,
                           "curl http://localhost:8001/revert -d "
                           "'{\"prefix\":\"app/\",\"to\":\"15m\",\"dry_run\":true}'");

@@ -244,7 +244,8 @@ static void write_revert(struct audit_line *line, const struct op *op, const str
     const struct command_result *result = op->err == OK ? op_write_result(op) : NULL;
     audit_bytes(line, revert->scope == SCOPE_KEY ? "key" : "prefix", revert->key);
     if (result != NULL && result->n > 0)
-        json_u64(&line->json, "to", result->results[0].reverted_to);
+        json_u64(&line->json, revert->undo ? "undo" : "to",
+                 result->results[0].reverted_to + (revert->undo ? 1 : 0));
     if (revert->dry_run)
         json_bool(&line->json, "dry_run", true);
 }

@@ -1,8 +1,8 @@
 /* auth_commands.c - the commands role, token and whoami, which manage access control.
  *
  * A permission is written as one word.  For example, read:app/ covers all keys that begin with
- * app/, write=app/a covers one key, and admin:members allows membership changes.  Permissions are
- * printed in the same form. */
+ * app/, write=app/a covers one key, all:read covers every key, and admin:members allows membership
+ * changes.  Permissions are printed in the same form. */
 #include <base/config/command_line.h>
 #include <base/config/values.h>
 #include <base/encoding/json_tree.h>
@@ -22,6 +22,7 @@
 #include <string.h>
 
 enum { PERMISSION_TEXT_MAX = 2 * KEY_SIZE_MAX + 64 };
+#define SMALLEST_KEY_B64 "AA=="
 
 /* Turns a list such as "a,b" into the JSON array ["a","b"].  The caller owns the array. */
 static cJSON *names_of(const char *list)
@@ -42,35 +43,56 @@ static cJSON *names_of(const char *list)
 
 /* ---- permissions */
 
-/* Parses a permission such as read:PREFIX, write=KEY or admin:AREA,AREA into the JSON object that
- * the API expects.  Prints an error and returns NULL if `word` is not a permission. */
+/* Returns NULL if `word` does not name a kind of access to keys. */
+static const char *access_of(struct slice word)
+{
+    static const char *const names[] = { "read", "write", "write-only" };
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (slice_equal(word, slice_text(names[i])))
+            return names[i];
+    return NULL;
+}
+
+/* Parses a permission such as read:PREFIX, write=KEY, all:read or admin:AREA,AREA into the JSON
+ * object that the API expects.  Prints an error and returns NULL if `word` is not a permission. */
 static cJSON *read_permission(const char *word)
 {
     size_t size = strcspn(word, ":=");
-    const char *rest = word + size + 1;
-    struct slice kind = slice_of(word, size);
-    bool read = slice_equal(kind, slice_text("read"));
-    bool write = slice_equal(kind, slice_text("write"));
-    bool write_only = slice_equal(kind, slice_text("write-only"));
-    bool admin = slice_equal(kind, slice_text("admin"));
-    bool is_for_keys = (read || write || write_only) && word[size] != '\0';
-    bool is_for_admin = admin && word[size] == ':';
-    if (!is_for_keys && !is_for_admin) {
+    const char *rest = word[size] != '\0' ? word + size + 1 : "";
+    bool is_admin = strncmp(word, "admin:", size + 1) == 0;
+    bool is_all = strncmp(word, "all:", size + 1) == 0;
+    const char *access = NULL;
+    if (word[size] != '\0')
+        access = access_of(is_all ? slice_text(rest) : slice_of(word, size));
+    if (access == NULL && !is_admin) {
         usage_error("\"%s\" is not a permission; write read:PREFIX or write:PREFIX for all keys "
-                    "that begin with it (read: for every key), read=KEY or write=KEY for one, or "
-                    "admin:members,backup,auth,operate",
+                    "that begin with it, read=KEY or write=KEY for one, all:read or all:write for "
+                    "every key, or admin:members,backup,auth,operate",
                     word);
         return NULL;
     }
+    if (access != NULL && word[size] == ':' && rest[0] == '\0') {
+        usage_error("an empty prefix would cover every key; if that is intended, write all:%s",
+                    access);
+        return NULL;
+    }
     cJSON *permission = cJSON_CreateObject();
-    if (admin) {
+    if (is_admin) {
         cJSON_AddItemToObject(permission, "admin", names_of(rest));
         return permission;
     }
-    cJSON_AddStringToObject(permission, word[size] == ':' ? "prefix" : "key", rest);
-    const char *write_access = write_only ? "write-only" : "write";
-    cJSON_AddStringToObject(permission, "access", read ? "read" : write_access);
-    if (word[strlen(word) - 1] == '*')
+    /* Nodes of 0.2.0 know no member "all", but all nodes know the range from the smallest key. */
+    if (is_all)
+        cJSON_AddStringToObject(permission, "start_b64", SMALLEST_KEY_B64);
+    else
+        cJSON_AddStringToObject(permission, word[size] == ':' ? "prefix" : "key", rest);
+    cJSON_AddStringToObject(permission, "access", access);
+    if (strcmp(rest, "*") == 0)
+        fprintf(stderr,
+                "holdfast: the * in \"%s\" is not a wildcard and matches only a literal "
+                "*; for every key write all:%s\n",
+                word, access);
+    else if (word[strlen(word) - 1] == '*')
         fprintf(stderr,
                 "holdfast: the * in \"%s\" is not a wildcard and matches only a literal "
                 "*; for all keys with the prefix write %.*s:%.*s\n",
@@ -87,12 +109,16 @@ static void print_permission(const cJSON *permission)
     const char *start = tree_text(permission, "start");
     const char *end = tree_text(permission, "end");
     const char *no_end = cJSON_HasObjectItem(permission, "end_b64") ? "?" : "";
+    if (strcmp(CELL(permission, "start_b64"), SMALLEST_KEY_B64) == 0)
+        start = "";
     const char *areas = CELL(permission, "admin");
     const char *shown_access = access != NULL ? access : "?";
     if (areas[0] != '\0')
         snprintf(text, sizeof text, "admin:%s", areas);
     else if (start != NULL && access != NULL)
         snprintf(text, sizeof text, "%s[%s,%s)", access, start, end != NULL ? end : no_end);
+    else if (prefix != NULL && prefix[0] == '\0')
+        snprintf(text, sizeof text, "all:%s", shown_access);
     else if (key != NULL)
         snprintf(text, sizeof text, "%s=%s", shown_access, key);
     else

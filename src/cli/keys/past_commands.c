@@ -149,9 +149,9 @@ static bool is_printable(struct holdfast_bytes bytes)
 }
 
 /* Prints the current command's connection flags, as part of the `holdfast revert` command line that
- * client_print_undo suggests to the user.  Settings from the environment or from a saved profile
+ * client_print_revert suggests to the user.  Settings from the environment or from a saved profile
  * are left out, because `holdfast revert` finds those by itself. */
-static void print_connection(const struct connect *connect)
+static void print_connection(FILE *out, const struct connect *connect)
 {
     const char *const texts[][2] = {
         { " --endpoints=", connect->endpoints },
@@ -162,32 +162,38 @@ static void print_connection(const struct connect *connect)
     };
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
         if (texts[i][1] != NULL)
-            text_shell_word(stderr, texts[i][0], slice_text(texts[i][1]), false);
-    fputs(connect->insecure ? " --insecure" : "", stderr);
+            text_shell_word(out, texts[i][0], slice_text(texts[i][1]), false);
+    fputs(connect->insecure ? " --insecure" : "", out);
 }
 
-void client_print_undo(const struct session *session, struct holdfast_bytes key_or_prefix,
-                       uint64_t revision)
+void client_print_revert(FILE *out, const struct session *session, const char *flag,
+                         uint64_t revision, struct holdfast_bytes key_or_prefix)
 {
     const struct client_flags *flags = &session->flags;
     bool percent = flags->percent || !is_printable(key_or_prefix);
-    bool looks_like_flag = key_or_prefix.size > 0 && *(const char *)key_or_prefix.data == '-';
-    if (flags->json || !isatty(STDOUT_FILENO))
-        return;
-    fflush(stdout);
-    fprintf(stderr, "to undo: %srevert", session->in_shell ? "" : "holdfast ");
+    fputs(session->in_shell ? "revert" : "holdfast revert", out);
     if (!session->in_shell)
-        print_connection(&flags->connect);
-    fprintf(stderr, " --to=%" PRIu64 "%s", revision - 1, percent ? " --percent" : "");
-    if (flags->all) {
-        fputs(" --all\n", stderr);
+        print_connection(out, &flags->connect);
+    fprintf(out, " %s=%" PRIu64 "%s", flag, revision, percent ? " --percent" : "");
+    if (key_or_prefix.size == 0) {
+        fputs(" --all", out);
         return;
     }
     const char *before = " ";
     if (flags->prefix != NULL)
         before = " --prefix=";
-    else if (looks_like_flag)
+    else if (*(const char *)key_or_prefix.data == '-')
         before = " -- ";
-    text_shell_word(stderr, before, slice_of(key_or_prefix.data, key_or_prefix.size), percent);
+    text_shell_word(out, before, slice_of(key_or_prefix.data, key_or_prefix.size), percent);
+}
+
+void client_print_undo(const struct session *session, struct holdfast_bytes key_or_prefix,
+                       uint64_t revision)
+{
+    if (session->flags.json || !isatty(STDOUT_FILENO))
+        return;
+    fflush(stdout);
+    fputs("to undo: ", stderr);
+    client_print_revert(stderr, session, "--undo", revision, key_or_prefix);
     fputc('\n', stderr);
 }

@@ -5,6 +5,12 @@
 #include <cli/session/session.h>
 #include <holdfast/client.h>
 
+#include <stdio.h>
+
+/* Prints a `holdfast revert` command for the keys that the current command has selected.  `flag` is
+ * "--to" or "--undo".  An empty `key_or_prefix` stands for all keys. */
+void client_print_revert(FILE *out, const struct session *session, const char *flag,
+                         uint64_t revision, struct holdfast_bytes key_or_prefix);
 /* Prints the `holdfast revert` command that undoes the write which created `revision`.  Prints
  * nothing unless the output is text on a terminal. */
 void client_print_undo(const struct session *session, struct holdfast_bytes key_or_prefix,

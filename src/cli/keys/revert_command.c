@@ -1,9 +1,12 @@
-/* revert_command.c - holdfast revert: restores keys to an earlier revision or time.
+/* revert_command.c - holdfast revert: restores keys to an earlier revision or time, or undoes one
+ * revision.
  *
  * The command sends the revert as a dry run, shows the preview, and asks for confirmation.  It then
- * sends the real revert, on the condition that the keys have not changed since the preview. */
+ * sends the real revert, on the condition that the keys have not changed since the preview.  An
+ * undo needs no such condition, because it skips the keys that have changed. */
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
+#include <base/slice.h>
 #include <cli/commands.h>
 #include <cli/keys/kv_commands.h>
 #include <cli/keys/past_commands.h>
@@ -15,6 +18,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 enum {
     /* The preview lists at most this many keys that the revert would put, and at most this many
@@ -44,55 +48,89 @@ static void print_action(const struct client_flags *flags, const struct holdfast
         printf("%s\t... and %" PRIu64 " more\n", names[action], counts[action] - shown);
 }
 
+static const char *skipped_noun(const struct client_flags *flags)
+{
+    return flags->undo != 0 ? "changed or leased key" : "leased key";
+}
+
 static void describe_preview(const struct client_flags *flags,
                              const struct holdfast_reverted *reverted, char *out, size_t size)
 {
-    char time[64] = "", skipped[64] = "";
+    char what[128], time[64] = "", skipped[96] = "";
+    bool is_confirmed = client_is_confirmed(flags);
     if (reverted->time[0] != '\0')
         snprintf(time, sizeof time, " (%.40s)", reverted->time);
     if (reverted->skipped > 0)
-        snprintf(skipped, sizeof skipped, ", skip %s", COUNTED(reverted->skipped, "leased key"));
-    snprintf(out, size, "%s to revision %" PRIu64 "%s: put %" PRIu64 ", delete %" PRIu64 "%s",
-             client_is_confirmed(flags) ? "reverting" : "would revert", reverted->to, time,
-             reverted->put, reverted->deleted, skipped);
+        snprintf(skipped, sizeof skipped, ", skip %s",
+                 COUNTED(reverted->skipped, skipped_noun(flags)));
+    if (flags->undo != 0)
+        snprintf(what, sizeof what, "%s revision %" PRIu64, is_confirmed ? "undoing" : "would undo",
+                 flags->undo);
+    else
+        snprintf(what, sizeof what, "%s to revision %" PRIu64 "%s",
+                 is_confirmed ? "reverting" : "would revert", reverted->to, time);
+    snprintf(out, size, "%s: put %" PRIu64 ", delete %" PRIu64 "%s", what, reverted->put,
+             reverted->deleted, skipped);
 }
 
 static void print_reverted(const struct client_flags *flags, const struct holdfast_result *result)
 {
     const struct holdfast_reverted *reverted = result->reverted;
-    (void)flags;
     if (reverted->put + reverted->deleted == 0)
         printf("nothing to revert");
     else
         printf("put %" PRIu64 ", deleted %" PRIu64, reverted->put, reverted->deleted);
     if (reverted->skipped > 0)
-        printf(", skipped %s", COUNTED(reverted->skipped, "leased key"));
+        printf(", skipped %s", COUNTED(reverted->skipped, skipped_noun(flags)));
     printf(", revision %" PRIu64 "\n", result->revision);
-    if (reverted->skipped == 0)
-        return;
+}
+
+/* These keys may differ from those of the preview. */
+static void report_skipped(const struct client_flags *flags,
+                           const struct holdfast_reverted *reverted)
+{
+    uint64_t named = 0;
     fflush(stdout);
-    fprintf(stderr,
-            "holdfast: keys with a lease or a time to live are not reverted; to see what "
-            "one held: holdfast get KEY --at=%" PRIu64 "\n",
-            reverted->to);
+    fprintf(stderr, "holdfast: keys with a lease or a time to live%s are not reverted:",
+            flags->undo != 0 ? ", and keys that have changed since," : "");
+    for (size_t i = 0; i < reverted->n_keys; i++) {
+        if (reverted->keys[i].action != HOLDFAST_REVERT_SKIP)
+            continue;
+        struct holdfast_bytes key = reverted->keys[i].key;
+        fputs(named++ > 0 ? ", " : " ", stderr);
+        text_quote(stderr, slice_of(key.data, key.size), key.size);
+    }
+    if (reverted->skipped > named)
+        fprintf(stderr, "%s %" PRIu64 " more", named > 0 ? " and" : "", reverted->skipped - named);
+    fprintf(stderr, "; to see what one held: holdfast get KEY --at=%" PRIu64 "\n", reverted->to);
+}
+
+/* Prints the result of a revert that has succeeded, and returns the exit status. */
+static int show_reverted(struct session *session, const struct holdfast_result *result)
+{
+    client_update_prompt(session, result);
+    if (session->flags.json)
+        client_print_json(result);
+    else
+        print_reverted(&session->flags, result);
+    if (result->reverted->skipped == 0)
+        return COMMAND_OK;
+    report_skipped(&session->flags, result->reverted);
+    return COMMAND_FAILED;
 }
 
 /* Ends a revert whose preview found nothing to change, frees `preview`, and returns the exit
- * status.
- *
- * `key` is empty if the user gave a prefix, and having nothing to change then counts as success.
- * If the user named one key, the command fails in two cases:
- *   - The revert skipped the key, because keys with a lease or a time to live are not reverted.
- *   - The key has no history.  It was probably mistyped, or was meant as a prefix. */
+ * status.  `key` is empty if the user gave a prefix.  A key without a history is an error: it was
+ * probably mistyped, or was meant as a prefix. */
 static int finish_unchanged(struct session *session, struct holdfast_bytes key,
                             struct holdfast_result *preview)
 {
-    bool skipped = preview->reverted->skipped > 0;
-    int status = client_show(session, preview, print_reverted);
+    int status = show_reverted(session, preview);
+    holdfast_result_free(preview);
     if (key.size == 0)
+        return session->flags.dry_run ? COMMAND_OK : status;
+    if (status != COMMAND_OK)
         return status;
-    if (skipped)
-        return COMMAND_FAILED;
     struct holdfast_history history = HOLDFAST_HISTORY_INIT;
     history.key = key;
     history.keys_only = true;
@@ -117,11 +155,29 @@ static int apply(struct session *session, const struct holdfast_revert *revert)
         return client_fail_with(session, result,
                                 "it may still be applied, as a whole: --dry-run shows whether "
                                 "the keys still differ");
-    bool changed = result->error == HOLDFAST_OK && result->reverted->put + result->deleted > 0;
-    uint64_t revision = result->revision;
-    int status = client_show(session, result, print_reverted);
-    if (changed)
-        client_print_undo(session, revert->key.size > 0 ? revert->key : revert->prefix, revision);
+    if (result->error != HOLDFAST_OK)
+        return client_fail(session, result);
+    int status = show_reverted(session, result);
+    if (result->reverted->put + result->reverted->deleted > 0)
+        client_print_undo(session, revert->key.size > 0 ? revert->key : revert->prefix,
+                          result->revision);
+    holdfast_result_free(result);
+    return status;
+}
+
+/* Reports a preview that has failed, and frees it.  An undo needs a finalized upgrade, and a node
+ * of 0.2.0 calls it a bad request.  Both get the plain revert that comes closest. */
+static int fail_preview(struct session *session, struct holdfast_bytes keys,
+                        struct holdfast_result *preview)
+{
+    bool is_unsupported =
+        strcmp(preview->code, "not_finalized") == 0 || strcmp(preview->code, "bad_request") == 0;
+    if (session->flags.undo == 0 || !is_unsupported)
+        return client_fail(session, preview);
+    int status = client_fail_with(session, preview, "this cluster cannot undo one revision yet");
+    fputs("to revert it together with all later changes of these keys: ", stderr);
+    client_print_revert(stderr, session, "--to", session->flags.undo - 1, keys);
+    fputc('\n', stderr);
     return status;
 }
 
@@ -129,23 +185,27 @@ int client_revert(struct session *session, int argc, char **argv)
 {
     const struct client_flags *flags = &session->flags;
     struct holdfast_revert revert = HOLDFAST_REVERT_INIT;
-    char text[256], to[24];
-    struct holdfast_bytes keys;
-    if (!client_select_keys(flags, "revert", argc, argv, &keys))
+    char text[320], to[24];
+    struct holdfast_bytes keys = holdfast_text("");
+    bool is_whole_revision = flags->undo != 0 && argc == 0 && flags->prefix == NULL;
+    if (!is_whole_revision && !client_select_keys(flags, "revert", argc, argv, &keys))
         return COMMAND_USAGE;
-    if (flags->to == NULL)
-        return usage_error("revert needs --to=WHEN, such as --to=15m; holdfast history shows the "
-                           "revisions");
+    if (flags->to == NULL && flags->undo == 0)
+        return usage_error("revert needs --to=WHEN, such as --to=15m, or --undo=REVISION; holdfast "
+                           "history shows the revisions");
+    if (flags->undo != 0 && (flags->to != NULL || flags->force))
+        return usage_error("--undo cannot be combined with --to or --force");
     if (argc == 1)
         revert.key = keys;
     else if (flags->prefix != NULL)
         revert.prefix = keys;
-    revert.all = flags->all;
+    revert.all = flags->all || is_whole_revision;
     revert.to = flags->to;
+    revert.undo = flags->undo;
     revert.dry_run = true;
     struct holdfast_result *preview = holdfast_revert(session->db, &revert, &session->call);
     if (preview->error != HOLDFAST_OK)
-        return client_fail(session, preview);
+        return fail_preview(session, keys, preview);
     for (int action = HOLDFAST_REVERT_PUT; !flags->json && action <= HOLDFAST_REVERT_SKIP; action++)
         print_action(flags, preview->reverted, (enum holdfast_revert_action)action);
     if (preview->reverted->put + preview->deleted == 0)
@@ -154,9 +214,11 @@ int client_revert(struct session *session, int argc, char **argv)
     /* Use the target revision that the preview reported, instead of resolving --to again.  An age
      * such as 15m would name a later revision by the time the user has confirmed. */
     snprintf(to, sizeof to, "%" PRIu64, preview->reverted->to);
-    revert.to = to;
+    if (flags->undo == 0) {
+        revert.to = to;
+        revert.if_unchanged_since = flags->force ? 0 : preview->revision;
+    }
     revert.dry_run = false;
-    revert.if_unchanged_since = flags->force ? 0 : preview->revision;
     fflush(stdout);
     int status = client_confirm(session, preview, text);
     holdfast_result_free(preview);

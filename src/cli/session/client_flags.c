@@ -75,6 +75,8 @@ const struct flag client_flags[] = {
       flag_when, AT(call.at), .groups = FLAG_AT },
     { "to", "WHEN", "a revision, a time (2026-12-25T09:30:00Z), an age (15m) or now", flag_when,
       AT(to), .groups = FLAG_TO },
+    { "undo", "REVISION", "undo only this revision, and skip keys that have changed since",
+      flag_count, AT(undo), .min = 2, .max = INT64_MAX, .groups = FLAG_REVERT },
     { "dry-run", NULL, "only show what would happen", flag_true, AT(dry_run),
       .groups = FLAG_DRY_RUN | FLAG_CONFIRM },
     { "yes", NULL, "do not ask for confirmation", flag_true, AT(yes), .groups = FLAG_CONFIRM },

@@ -55,6 +55,7 @@ struct client_flags {
     uint64_t limit;
     /* The revision, time or age that `revert` or `compact` goes back to, or NULL. */
     const char *to;
+    uint64_t undo; /* The revision that `revert` undoes, or 0. */
     bool dry_run, yes;
     bool all; /* True if --all selects every key, instead of one key or a prefix. */
     const char *file;

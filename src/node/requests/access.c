@@ -193,7 +193,6 @@ static bool needs_higher_version(const struct node *node, const struct op *op)
     uint16_t version = statemachine_version(node->sm);
     struct command command;
     return version < cluster_version_supported() && op_is_write(op) &&
-           !command_is_readonly(blob_slice(op->write.command)) &&
            command_decode(blob_slice(op->write.command), ops, &command) == OK &&
            command.version > version;
 }

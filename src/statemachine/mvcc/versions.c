@@ -60,17 +60,25 @@ bool mvcc_has_ending_lease(const struct mvcc *mvcc, struct kv_position view,
            row->lease == mvcc->ending_lease;
 }
 
-enum err mvcc_read_change(struct mvcc *mvcc, struct kv_position at, struct slice key,
-                          struct change_row *out, uint64_t *work)
+enum err mvcc_find_change(struct mvcc *mvcc, struct kv_position at, struct change_row *out,
+                          uint64_t *work)
 {
     unsigned char buf[POSITION_SIZE];
     struct slice position = position_encode(at, buf), row;
     enum err err = tables_get(&mvcc->tables, TABLE_REVISIONS, position, &row);
     if (err != OK)
-        return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
+        return err;
     mvcc_spend(mvcc, work, WORK_LOOKUP + row.size / WORK_READ_BYTES);
-    bool valid = change_row_decode(position, row, out);
-    return valid && (key.size == 0 || slice_equal(key, out->key)) ? OK : ERR_CORRUPT;
+    return change_row_decode(position, row, out) ? OK : ERR_CORRUPT;
+}
+
+enum err mvcc_read_change(struct mvcc *mvcc, struct kv_position at, struct slice key,
+                          struct change_row *out, uint64_t *work)
+{
+    enum err err = mvcc_find_change(mvcc, at, out, work);
+    if (err != OK)
+        return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
+    return key.size == 0 || slice_equal(key, out->key) ? OK : ERR_CORRUPT;
 }
 
 enum err mvcc_read_value(struct mvcc *mvcc, struct slice key, struct version *version,

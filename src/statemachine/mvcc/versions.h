@@ -52,6 +52,10 @@ MUST_CHECK enum err mvcc_read_value(struct mvcc *mvcc, struct slice key, struct 
  * probably will too.  Does nothing if the state fits into memory. */
 MUST_CHECK enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range,
                                          struct slice after, uint64_t n, uint64_t *work);
+/* Reads the change at `at`, or returns ERR_NOT_FOUND.  The changes of a revision that is not
+ * compacted are numbered from 0, without gaps. */
+MUST_CHECK enum err mvcc_find_change(struct mvcc *mvcc, struct kv_position at,
+                                     struct change_row *out, uint64_t *work);
 /* Reads the change at `at`.  Returns ERR_CORRUPT if there is no change there, or if `key` is not
  * empty and the change belongs to another key. */
 MUST_CHECK enum err mvcc_read_change(struct mvcc *mvcc, struct kv_position at, struct slice key,

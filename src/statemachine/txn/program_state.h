@@ -54,6 +54,7 @@ struct program_state {
     /* The offset in `page` of the next key to handle, for an operation that pauses within a
      * page. */
     size_t page_at;
+    uint32_t next_change; /* For an undo, the number of the next change within its revision. */
     uint64_t range_keys; /* How many keys of its range the current operation has examined so far. */
     /* The progress of the current KV_POP as it scans a queue for an unclaimed job.  The scan uses a
      * cache to skip claimed jobs (claim_cache.h). */

@@ -4,6 +4,10 @@
  * that revision (`then`) and at the latest revision (`now`).  If the two differ, the key gets an
  * ordinary put or delete.
  *
+ * An undo takes its keys from the changes of one revision instead, and each change links to the
+ * version that it replaced.  So its cost depends neither on the number of keys in the store nor on
+ * the later history.
+ *
  * A dry run, which clients use as a preview, only counts the differences.  A real revert also makes
  * a counting pass before it writes anything.  Any failure shows up in that pass, so a revert never
  * needs a rollback.
@@ -142,35 +146,47 @@ static bool is_overwritten_held_lock(const struct operation_context *ctx, struct
     return is_overwritten && lock_key_is_unambiguous(key) && leases_is_lock_key(ctx->sm, key);
 }
 
+static bool only_counts(const struct operation_context *ctx)
+{
+    return ctx->op->dry_run || ctx->program->is_trial;
+}
+
+/* Gives `key` the version `then` in place of `now`, or reports the key as skipped.  If
+ * `may_change` is false, the key is skipped unless it has that value already. */
+static enum err restore(const struct operation_context *ctx, struct slice key, struct version *then,
+                        struct version *now, bool may_change)
+{
+    bool differs;
+    enum err err = compare(ctx, key, then, now, &differs);
+    if (err != OK || !differs)
+        return err;
+    bool would_delete = !exists(then);
+    bool breaks_lock = would_delete && is_overwritten_held_lock(ctx, key, now);
+    if (!may_change || must_skip(then, now) || breaks_lock) {
+        report(ctx, key, REVERT_SKIP);
+        return OK;
+    }
+    report(ctx, key, exists(then) ? REVERT_PUT : REVERT_DELETE);
+    ctx->result->copied_bytes += key_data_bytes(key.size, exists(then) ? &then->row : NULL);
+    if (exists(then))
+        growth_add_put(&ctx->program->growth, key.size, exists(now) ? &now->row : NULL,
+                       then->row.value_size, false);
+    else
+        ctx->program->growth.data_bytes -= (int64_t)key_data_bytes(key.size, &now->row);
+    return only_counts(ctx) ? OK : write_change(ctx, key, then, now);
+}
+
 static enum err revert_key(const struct operation_context *ctx, struct slice key)
 {
     const struct kv_op *op = ctx->op;
-    bool only_counts = op->dry_run || ctx->program->is_trial, differs = false;
     struct version then, now;
     work_spend(ctx->work, WORK_OLD_VERSION);
     enum err err = find_at(ctx, op->as_of, key, &then);
     if (err == OK)
         err = find_at(ctx, ctx->program->revision, key, &now);
-    if (err == OK && only_counts && op->revision != 0)
+    if (err == OK && only_counts(ctx) && op->revision != 0)
         err = check_unchanged(ctx, key, &then, &now);
-    if (err == OK)
-        err = compare(ctx, key, &then, &now, &differs);
-    if (err != OK || !differs)
-        return err;
-    bool would_delete = !exists(&then);
-    bool breaks_lock = would_delete && is_overwritten_held_lock(ctx, key, &now);
-    if (must_skip(&then, &now) || breaks_lock) {
-        report(ctx, key, REVERT_SKIP);
-        return OK;
-    }
-    report(ctx, key, exists(&then) ? REVERT_PUT : REVERT_DELETE);
-    ctx->result->copied_bytes += key_data_bytes(key.size, exists(&then) ? &then.row : NULL);
-    if (exists(&then))
-        growth_add_put(&ctx->program->growth, key.size, exists(&now) ? &now.row : NULL,
-                       then.row.value_size, false);
-    else
-        ctx->program->growth.data_bytes -= (int64_t)key_data_bytes(key.size, &now.row);
-    return only_counts ? OK : write_change(ctx, key, &then, &now);
+    return err == OK ? restore(ctx, key, &then, &now, true) : err;
 }
 
 /* Reverts the keys of a range to their values at the revision op->as_of.  The changed keys are
@@ -205,11 +221,65 @@ static enum err revert_range(const struct operation_context *ctx)
     return err;
 }
 
+/* Undoes what one revision did to a key.  `change` is the key's first change in that revision. */
+static enum err undo_key(const struct operation_context *ctx, const struct change_row *change)
+{
+    struct mvcc *mvcc = &ctx->sm->mvcc;
+    struct change_row previous = { 0 };
+    struct version now;
+    work_spend(ctx->work, WORK_OLD_VERSION);
+    enum err err = find_at(ctx, ctx->program->revision, change->key, &now);
+    if (err != OK)
+        return err;
+    struct change_link last = { now.row.at, true };
+    if (!exists(&now))
+        err =
+            mvcc_find_link(mvcc, kv_view_at(ctx->program->revision), change->key, &last, ctx->work);
+    if (err == OK && change->replaces)
+        err = mvcc_read_change(mvcc, change->previous, change->key, &previous, ctx->work);
+    if (err != OK)
+        return err;
+    struct version then = version_of(&previous);
+    /* A preview can run during a large delete.  A key that the delete has not reached yet is gone
+     * already, although its last change is still a put. */
+    bool is_unchanged = last.at.revision == change->at.revision && last.is_put == exists(&now);
+    return restore(ctx, change->key, &then, &now, is_unchanged);
+}
+
+/* Undoes the revision after op->as_of.  If the time runs out, the next call resumes at
+ * `program->next_change`. */
+static enum err undo_revision(const struct operation_context *ctx)
+{
+    struct program_state *program = ctx->program;
+    const struct kv_op *op = ctx->op;
+    enum err err = OK;
+    if (!program->is_range_unfinished)
+        program->next_change = 0;
+    program->is_range_unfinished = true;
+    while (err == OK && *ctx->work > 0) {
+        const struct kv_position at = { op->as_of + 1, program->next_change };
+        struct change_row change;
+        err = mvcc_find_change(&ctx->sm->mvcc, at, &change, ctx->work);
+        if (err != OK) {
+            program->is_range_unfinished = false;
+            return err == ERR_NOT_FOUND ? OK : err;
+        }
+        program->next_change++;
+        bool is_selected = op->scope == SCOPE_KEY ? slice_equal(change.key, op->key)
+                                                  : operation_covers(op, change.key);
+        bool is_first_change_of_key = change.previous.revision < at.revision;
+        if (is_selected && is_first_change_of_key)
+            err = undo_key(ctx, &change);
+    }
+    return err;
+}
+
 static enum err check_revisions(const struct operation_context *ctx)
 {
     const struct kv_op *op = ctx->op;
     uint64_t oldest = op->revision != 0 && op->revision < op->as_of ? op->revision : op->as_of;
-    if (op->as_of > ctx->program->revision || op->revision > ctx->program->revision)
+    uint64_t as_of_max = op->undo ? ctx->program->revision - 1 : ctx->program->revision;
+    if (op->as_of > as_of_max || op->revision > ctx->program->revision)
         return ERR_OUT_OF_RANGE;
     if (oldest < ctx->sm->mvcc.compacted)
         return ERR_COMPACTED;
@@ -221,7 +291,9 @@ static enum err check_revisions(const struct operation_context *ctx)
 enum err revert_run(const struct operation_context *ctx)
 {
     enum err err = ctx->program->is_range_unfinished ? OK : check_revisions(ctx);
-    if (err == OK)
+    if (err == OK && ctx->op->undo)
+        err = undo_revision(ctx);
+    else if (err == OK)
         err = ctx->op->scope == SCOPE_KEY ? revert_key(ctx, ctx->op->key) : revert_range(ctx);
     if (err == OK && ctx->program->is_trial && !ctx->program->is_range_unfinished)
         err = charges_check(ctx->sm, ctx->program->growth);

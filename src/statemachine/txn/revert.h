@@ -1,5 +1,5 @@
 /* revert.h - runs KV_REVERT, which restores keys to the values that they had at an earlier
- * revision. */
+ * revision, or undoes one revision. */
 #ifndef STATEMACHINE_TXN_REVERT_H
 #define STATEMACHINE_TXN_REVERT_H
 

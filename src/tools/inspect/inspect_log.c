@@ -68,7 +68,9 @@ static void write_op(struct inspect_line *line, const struct kv_op *op)
         line_i64(line, "max", op->max);
     if (op->type == KV_GET && op->number != 0)
         line_u64(line, "limit", op->number);
-    if (op->as_of != 0)
+    if (op->undo)
+        line_u64(line, "undo", op->as_of + 1);
+    else if (op->as_of != 0)
         line_u64(line, "revision", op->as_of);
     if (op->type == KV_REVERT && op->revision != 0)
         line_u64(line, "if_unchanged_since", op->revision);

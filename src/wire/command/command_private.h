@@ -40,7 +40,7 @@ enum field {
     FIELD_SKIP = 1 << 6,
     FIELD_OPTIONS = 1 << 7, /* The operation has a 16-bit options field. */
 
-    /* Bits 8 to 14 are encoded in that options field, at the same bit positions. */
+    /* Bits 8 to 15 are encoded in that options field, at the same bit positions. */
     FIELD_KEEP_VALUE = 1 << 8,
     FIELD_KEEP_LEASE = 1 << 9,
     FIELD_DEFERRABLE = 1 << 10,
@@ -50,6 +50,7 @@ enum field {
      * options field. */
     FIELD_MIN = 1 << 13,
     FIELD_MAX = 1 << 14,
+    FIELD_UNDO = 1 << 15,
     /* The bits from FIELD_KEY to FIELD_COMPARISON never appear in an encoded command.  They are
      * used only to check which fields an operation may have. */
     FIELD_KEY = 1 << 16,
@@ -59,7 +60,7 @@ enum field {
     FIELD_COMPARISON = 1 << 20,
 
     FIELDS_IN_MASK = 0xff,
-    FIELDS_IN_OPTIONS = 0x7f00,
+    FIELDS_IN_OPTIONS = 0xff00,
 };
 
 /* Returns the bits of enum field for all fields of `op` that are not zero or empty. */

@@ -24,8 +24,7 @@ enum { PROGRAM_FLAG_WRITES = 1 << 0, PROGRAM_FLAG_MUST_BE_READY = 1 << 1 };
 
 /* The bit fields of an encoded operation, from the lowest bit up:
  *   first byte       type (4 bits), scope (2), precondition (2: enum kv_condition)
- *   16-bit options   what to compare (4 bits), comparison operator (4), FIELD_* flags (7),
- *                    unused (1)
+ *   16-bit options   what to compare (4 bits), comparison operator (4), FIELD_* flags (8)
  *
  * Only a KV_GUARD compares something, and so has an `aspect` and a `relation`. */
 enum {
@@ -44,7 +43,7 @@ unsigned command_op_fields(const struct kv_op *op)
         flag_if(op->keep_value, FIELD_KEEP_VALUE) | flag_if(op->keep_lease, FIELD_KEEP_LEASE) |
         flag_if(op->deferrable, FIELD_DEFERRABLE) | flag_if(op->dry_run, FIELD_DRY_RUN) |
         flag_if(op->holds_if_empty, FIELD_HOLDS_IF_EMPTY) | flag_if(op->has_min, FIELD_MIN) |
-        flag_if(op->has_max, FIELD_MAX) |
+        flag_if(op->has_max, FIELD_MAX) | flag_if(op->undo, FIELD_UNDO) |
         flag_if(op->aspect != 0 || op->relation != 0, FIELD_COMPARISON);
     return options | flag_if(options != 0, FIELD_OPTIONS) | flag_if(op->number != 0, FIELD_NUMBER) |
            flag_if(op->revision != 0, FIELD_REVISION) | flag_if(op->lease != 0, FIELD_LEASE) |
@@ -92,7 +91,7 @@ static unsigned fields_allowed(const struct kv_op *op)
     case KV_SKIP:
         return FIELD_SKIP;
     case KV_REVERT:
-        return keys | FIELD_AS_OF | FIELD_REVISION | FIELD_DRY_RUN;
+        return keys | FIELD_AS_OF | FIELD_DRY_RUN | (op->undo ? FIELD_UNDO : FIELD_REVISION);
     case KV_APPEND:
         return keys | FIELD_VALUE | expiry;
     case KV_POP:
@@ -236,6 +235,7 @@ static bool read_op(struct reader *reader, struct kv_op *op, uint32_t n_followin
     op->keep_lease = options & FIELD_KEEP_LEASE;
     op->deferrable = options & FIELD_DEFERRABLE;
     op->dry_run = options & FIELD_DRY_RUN;
+    op->undo = options & FIELD_UNDO;
     op->holds_if_empty = options & FIELD_HOLDS_IF_EMPTY;
     op->has_min = options & FIELD_MIN;
     op->has_max = options & FIELD_MAX;

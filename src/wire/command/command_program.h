@@ -71,7 +71,7 @@ enum { APPEND_SUFFIX_SIZE = 26 };
 
 /* A KV_REVERT takes one of these actions for each key that has changed after the revision to
  * restore.  A key is skipped if it had a lease at that revision, or has one now, because such a key
- * belongs to a running client. */
+ * belongs to a running client.  An `undo` also skips a key that has changed again. */
 enum revert_action { REVERT_PUT = 1, REVERT_DELETE, REVERT_SKIP };
 
 enum kv_scope {
@@ -213,6 +213,9 @@ struct kv_op {
     /* For a KV_REVERT, the revision to restore, which must not be 0.  For a `deferrable` KV_GET,
      * the past revision to read at, or 0 to read the current state. */
     uint64_t as_of;
+    /* If true, a KV_REVERT restores only the keys that the revision after `as_of` has changed, and
+     * that have not changed since.  `revision` must be 0. */
+    bool undo;
 
     /* Makes a KV_REVERT or a KV_POP change nothing.
      *   - A KV_REVERT only reports what it would change.

@@ -71,6 +71,7 @@ static const struct version versions[CLUSTER_VERSION_NEWEST + 1] = {
         .rules = { .operations_max = 10241 },
     },
     [3] = {
+        .fields = { [KV_REVERT] = FIELD_UNDO },
         .rules = { .operations_max = 10241 },
     },
 };

@@ -46,7 +46,7 @@ class Repetitions(SharedCluster):
         self.check_replayed(409, "POST", "/locks/l", {"value": "other"})
         self.check_replayed(404, "DELETE", f"/locks/another?lease={lease}")
         self.check_replayed(200, "DELETE", f"/locks/l?lease={lease}")
-        self.check_replayed(201, "PUT", "/auth/roles/r", {"permissions": [{"prefix": "", "access": "read"}]})
+        self.check_replayed(201, "PUT", "/auth/roles/r", {"permissions": [{"all": True, "access": "read"}]})
         self.check_replayed(200, "DELETE", "/auth/roles/r")
 
     def test_a_replayed_lease_grant_has_its_full_ttl(self):

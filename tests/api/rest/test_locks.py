@@ -606,7 +606,7 @@ class Failures(unittest.TestCase):
         cluster.extra, cluster.token = ("--auth", f"--root-token-file={root_file(cluster)}"), ROOT
         with cluster:
             node = cluster.wait_ready()
-            set_role(node, "all", {"prefix": "", "access": "write"})
+            set_role(node, "all", {"all": True, "access": "write"})
             token = {"Authorization": "Bearer " + make_token(node, "waiter", "all")["token"]}
             take(node, "job", "holder", ttl="1h")
             first, second = (etcd(node, "lease/grant", TTL=3600)["ID"] for _ in range(2))

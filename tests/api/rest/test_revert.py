@@ -1,6 +1,8 @@
 """POST /revert and holdfast revert.  The model test covers what a revert does to the keys; test_large_revert.py its
 size."""
 
+import concurrent.futures
+import itertools
 import json
 import os
 import pty
@@ -160,6 +162,11 @@ class Revert(SharedCluster):
             ({"to": "yesterday"}, 400, "yesterday"),
             ({"to": 1, "key_b64": "AA=="}, 400, "exactly one"),
             ({"to": 1, "if_unchanged_since": 0}, 400, "above 0"),
+            ({"undo": 1}, 400, "above 1"),
+            ({"undo": "15m"}, 400, '"undo"'),
+            ({"undo": 2, "to": 1}, 400, "cannot be combined"),
+            ({"undo": 2, "if_unchanged_since": 2}, 400, "cannot be combined"),
+            ({"undo": 10**12}, 409, "latest revision"),
             ({"to": 10**12}, 409, "latest revision"),
             ({"to": "now", "if_unchanged_since": 10**12}, 409, "latest revision"),
         ]:
@@ -178,9 +185,64 @@ class Revert(SharedCluster):
         for role, status in ("blind", 403), ("reader", 403), ("part", 403), ("owner", 200):
             headers = {"Authorization": "Bearer " + make_token(leader, role, role)["token"]}
             self.cluster.wait_applied()
-            for dry_run in True, False:
-                response = expect_status(self.post(headers=headers, to=before, dry_run=dry_run), status)
+            for dry_run, target in itertools.product((True, False), ("undo", "to")):
+                response = expect_status(self.post(headers=headers, dry_run=dry_run, **{target: before}), status)
                 self.assertTrue(status == 200 or "read and write on prefix" in response["error"]["message"], response)
+            expect_status(self.post(headers=headers, prefix=None, undo=before), 403)
+
+    # ---- undoing one revision
+
+    def test_an_undo_restores_only_the_keys_of_its_revision_that_have_not_changed_since(self):
+        p, op = self.prefix, holdfast.op
+        for name in "deleted", "twice", "rewritten", "deleted again", "mended", "other":
+            self.put(name, "old")
+        self.put("expiring", "old", ttl=600)
+        mistake = self.db.batch(
+            [op.delete(p + name) for name in ("deleted", "twice", "rewritten", "deleted again", "mended", "expiring")]
+            + [op.put(p + "twice", "bad"), op.put(p + "created", "bad"), op.put(p + "leased", "bad", ttl=600)]
+        ).revision
+        for name in "rewritten", "deleted again", "other", "later":
+            self.put(name, "new")
+        self.put("mended", "old")
+        self.db.delete(p + "deleted again")
+        preview = expect_status(self.post(prefix=None, undo=mistake, dry_run=True), 200)
+        done = expect_status(self.post(prefix=None, undo=mistake), 200)
+        self.assertEqual(done, {**preview, "revision": preview["revision"] + 1})
+        self.assertEqual((done["to"], done["put"], done["deleted"], done["skipped"]), (mistake - 1, 2, 1, 4))
+        self.assertCountEqual(
+            [key["key"].removeprefix(p) for key in done["keys"] if key["action"] == "skip"],
+            ["rewritten", "deleted again", "expiring", "leased"],
+        )
+        old, new = dict.fromkeys(["deleted", "twice", "mended"], "old"), dict.fromkeys(["rewritten", "other"], "new")
+        self.assertEqual(self.contents(), {**old, **new, "later": "new", "leased": "bad"})
+        self.assertEqual(counts(self.db.revert(all_keys=True, undo=mistake)), (0, 0, 4))
+
+    def test_a_key_or_a_prefix_narrows_an_undo(self):
+        mistake = self.db.batch(holdfast.op.put(self.prefix + name, "") for name in ("a", "ab", "b/1", "c")).revision
+        self.assertEqual(counts(self.db.revert(self.prefix + "a", undo=mistake)), (0, 1, 0))
+        self.assertEqual(counts(self.db.revert(prefix=self.prefix + "b/", undo=mistake)), (0, 1, 0))
+        self.assertEqual(sorted(self.contents()), ["ab", "c"])
+
+    def test_an_undo_of_many_keys_succeeds_while_another_client_writes_among_them(self):
+        for first in range(0, 8000, 1000):
+            self.db.batch(holdfast.op.put(f"{self.prefix}{i}", "old") for i in range(first, first + 1000))
+        mistake = self.db.batch([holdfast.op.delete_prefix(self.prefix)]).revision
+        self.db.add(self.prefix + "7")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            undo = pool.submit(self.db.revert, prefix=self.prefix, undo=mistake)
+            added = 1
+            while not undo.done():
+                added = self.db.add(self.prefix + "7")
+        self.assertEqual(counts(undo.result()), (7999, 0, 1))
+        self.assertEqual(self.contents(), {**{str(i): "old" for i in range(8000)}, "7": str(added)})
+
+    def test_an_undo_needs_the_revision_before_its_own(self):
+        first, second = self.put("a", "1"), self.put("a", "2")
+        self.db.compact(first)
+        expect_status(self.post(undo=first), 410)
+        self.assertIn("latest revision", expect_status(self.post(undo=second + 1), 409)["error"]["message"])
+        expect_status(self.post(undo=second), 200)
+        self.assertEqual(self.contents(), {"a": "1"})
 
     # ---- the command
 
@@ -203,8 +265,11 @@ class Revert(SharedCluster):
             self.assertEqual(self.command(*wrong, "--yes").returncode, 2)
         self.assertEqual(self.contents(), mistaken)
         self.assertRegex(self.command(p + "created", words[1], "--yes").stdout, r"\nput 0, deleted 1, revision \d+\n$")
-        self.assertEqual(json.loads(self.command(*words, "--yes", "--output=json").stdout)["put"], 2)
-        self.assertIn("nothing to revert", self.command(*words).stdout)
+        done, again = self.command(*words, "--yes", "--output=json"), self.command(*words)
+        self.assertEqual(json.loads(done.stdout)["put"], 2)
+        self.assertIn("nothing to revert", again.stdout)
+        for incomplete in done, again:
+            self.assertEqual((incomplete.returncode, f'"{p}expiring"' in incomplete.stderr), (1, True))
         for key, status, advice in (
             (p + "changed", 0, "^$"),
             (p, 1, "use --prefix"),
@@ -242,6 +307,26 @@ class Revert(SharedCluster):
         status, output = self.answer(b"y", lambda: self.put("later", "1"), *words, "--force")
         self.assertEqual((status, sorted(self.contents())), (0, ["changed", "deleted", "rewritten"]))
         self.assertIn("to undo: holdfast revert", output)
+
+    def test_the_command_undoes_despite_changes_after_its_preview_and_names_what_it_left_out(self):
+        mistake = self.db.batch(holdfast.op.put(self.prefix + name, "bad") for name in "ab").revision
+        for wrong in ["--undo=1"], [f"--undo={mistake}", "--to=1"], [f"--undo={mistake}", "--prefix="]:
+            self.assertEqual(self.command(*wrong, "--yes").returncode, 2)
+        status, output = self.answer(b"y", lambda: self.put("b", "new"), f"--undo={mistake}")
+        self.assertEqual((status, self.contents()), (1, {"b": "new"}))
+        self.assertIn(f'not reverted: "{self.prefix}b";', output)
+
+    def test_delete_prints_an_undo_that_works_when_pasted(self):
+        prefix = self.prefix + "it's $HOME/"
+        self.db.put(prefix + "a", "old")
+        ours, its = pty.openpty()
+        with open(ours, "rb"), open(its, "wb") as terminal:
+            words = [PROGRAM, "delete", f"--prefix={prefix}", *self.connection]
+            advice = subprocess.run(words, stdout=terminal, stderr=subprocess.PIPE, text=True, check=True).stderr
+        self.db.put(prefix + "b", "new")
+        arguments = advice.strip().removeprefix("to undo: holdfast ")
+        subprocess.run(["sh", "-c", f'"$0" {arguments} --yes', PROGRAM], stdout=subprocess.DEVNULL, check=True)
+        self.assertEqual([item.text for item in self.db.list(prefix)], ["old", "new"])
 
 
 if __name__ == "__main__":

@@ -123,7 +123,7 @@ class Repair(unittest.TestCase):
         cluster.token, cluster.extra = ROOT, (*FLAGS, "--auth", f"--root-token-file={root_file(cluster)}")
         with cluster:
             node = cluster.wait_ready()
-            set_role(node, "reader", {"prefix": "", "access": "read"})
+            set_role(node, "reader", {"all": True, "access": "read"})
             headers = {"Authorization": "Bearer " + make_token(node, "app", "reader")["token"]}
             fill(cluster)
             wait_log_dropped(node)

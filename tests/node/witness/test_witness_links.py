@@ -125,7 +125,7 @@ class Guide(unittest.TestCase):
         """The witness can verify only root tokens."""
         token = cluster.paste(
             export
-            + "holdfast role set reader read: >&2\nholdfast token create app --role=reader >app.token\ncat app.token"
+            + "holdfast role set reader all:read >&2\nholdfast token create app --role=reader >app.token\ncat app.token"
         ).split()[-1]
         for path in "/status", "/metrics", "/cluster/members", "/kv/greeting":
             self.assertEqual(

@@ -257,6 +257,14 @@ static void revert(struct draw *draw, struct request *request)
     request_repeat(request, operation, 1);
 }
 
+static void undo(struct draw *draw, struct request *request)
+{
+    struct kv_op operation = { KV_REVERT, SCOPE_PREFIX, ALL_KEYS, .as_of = draw->data->past };
+    operation.undo = true;
+    operation.dry_run = draw_flag(draw, "dry_run");
+    request_repeat(request, operation, 1);
+}
+
 /* ---- reads */
 
 static void get(struct draw *draw, struct request *request)
@@ -632,6 +640,7 @@ const struct request_kind REQUEST_KINDS[] = {
     { "puts that keep the value", .build = puts_that_keep_the_value },
     { "claims", .build = claims },
     { "revert", .build = revert, .changes_dataset = true },
+    { "undo", .build = undo, .changes_dataset = true },
     { "puts", .build = puts_of_keys, .changes_dataset = true },
     { "puts that wake watches", .build = puts_of_keys, .prepare = start_watches,
       .changes_dataset = true },

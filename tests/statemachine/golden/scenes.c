@@ -12,7 +12,7 @@
 #include <wire/command/command_auth.h>
 #include <wire/command/command_header.h>
 
-#define PICK_OF(type, ...) \
+#define PICK_OF(type, ...)                                                                         \
     (((const type[]){ __VA_ARGS__ })[below(sizeof((const type[]){ __VA_ARGS__ }) / sizeof(type))])
 #define PICK(...) PICK_OF(uint32_t, __VA_ARGS__)
 
@@ -803,6 +803,23 @@ static void attempts(void)
     }
 }
 
+/* Most undo one of the latest revisions, because the keys of an older one have changed again. */
+static void undos(void)
+{
+    for (int i = 0; i < 1000; i++) {
+        run_command(any_command());
+        if (!one_in(3))
+            continue;
+        uint64_t latest = statemachine_revision(run.m.sm), back = below(4);
+        struct kv_op undo = { .type = KV_REVERT, .scope = SCOPE_PREFIX, .undo = true };
+        undo.as_of = latest > back && !one_in(4) ? latest - back : any_revision();
+        undo.dry_run = one_in(4);
+        if (one_in(2))
+            choose_scope(&undo);
+        run_op(undo);
+    }
+}
+
 const struct scene scenes[] = {
     { "keys and leases", keys_and_leases, 2, false },
     { "window and quota", charge_limit_and_quota, 2, false },
@@ -822,5 +839,6 @@ const struct scene scenes[] = {
     { "attempts", attempts, 2, false },
     { "searching lists", searching_lists, 2, false },
     { "named expiries", named_expiries, 2, false },
+    { "undos", undos, 3, false },
 };
 const int n_scenes = sizeof scenes / sizeof *scenes;

@@ -660,6 +660,16 @@ static bool is_left_alone(const struct kv_item *then, const struct kv_item *now)
            (then == NULL && now == NULL);
 }
 
+/* The revision of the last change of key `i` before the program began. */
+static uint64_t last_changed(const struct run *run, size_t i)
+{
+    const struct model *model = run->model;
+    size_t at = model->keys[i].latest;
+    while (!kv_position_before(model->changes[at - 1].at, run->before))
+        at = model->changes[at - 1].previous;
+    return model->changes[at - 1].at.revision;
+}
+
 static enum err revert_key(struct run *run, const struct kv_op *op, size_t i,
                            struct kv_result *result, struct encoded_items *listed)
 {
@@ -678,9 +688,11 @@ static enum err revert_key(struct run *run, const struct kv_op *op, size_t i,
         return OK;
     bool breaks_lock = then == NULL && now->version > 1 && lock_key_is_unambiguous(key) &&
                        find_lease(run->model, lock_key_lease(key)) != NULL;
-    enum revert_action action = breaks_lock || is_left_alone(then, now) ? REVERT_SKIP
-                                : then != NULL                          ? REVERT_PUT
-                                                                        : REVERT_DELETE;
+    bool has_changed_again = op->undo && last_changed(run, i) != op->as_of + 1;
+    enum revert_action action = breaks_lock || has_changed_again || is_left_alone(then, now)
+                                    ? REVERT_SKIP
+                                : then != NULL ? REVERT_PUT
+                                               : REVERT_DELETE;
     uint64_t *counts[] = { [REVERT_PUT] = &result->put,
                            [REVERT_DELETE] = &result->deleted,
                            [REVERT_SKIP] = &result->skipped };
@@ -694,16 +706,37 @@ static enum err revert_key(struct run *run, const struct kv_op *op, size_t i,
     return OK;
 }
 
+/* Visits the keys of the revision in the order of their first changes. */
+static enum err undo_keys(struct run *run, const struct kv_op *op, struct kv_result *result,
+                          struct encoded_items *listed)
+{
+    const struct model *model = run->model;
+    size_t first = model_find_change(model, kv_view_at(op->as_of));
+    size_t end = model_find_change(model, kv_view_at(op->as_of + 1));
+    enum err err = OK;
+    for (size_t at = first; err == OK && at < end; at++) {
+        struct slice key = model->changes[at].item.key;
+        size_t i = 0;
+        while (!slice_equal(blob_slice(model->keys[i].key), key))
+            i++;
+        if (model->changes[at].previous <= first && in_scope(op, key))
+            err = revert_key(run, op, i, result, listed);
+    }
+    return err;
+}
+
 static enum err run_revert(struct run *run, const struct kv_op *op, struct kv_result *result)
 {
     struct encoded_items listed = { 0 };
     enum err err = OK;
-    if (op->as_of >= run->before.revision || op->revision >= run->before.revision)
+    if (op->as_of + op->undo >= run->before.revision || op->revision >= run->before.revision)
         return ERR_OUT_OF_RANGE;
     if (op->as_of < run->compacted || (op->revision != 0 && op->revision < run->compacted))
         return ERR_COMPACTED;
     result->reverted_to = op->as_of;
-    for (size_t i = 0; err == OK && i < run->model->n_keys; i++)
+    if (op->undo)
+        err = undo_keys(run, op, result, &listed);
+    for (size_t i = 0; !op->undo && err == OK && i < run->model->n_keys; i++)
         if (in_scope(op, blob_slice(run->model->keys[i].key)))
             err = revert_key(run, op, i, result, &listed);
     return_value(run, encoded_items_slice(&listed), result);

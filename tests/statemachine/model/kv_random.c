@@ -339,7 +339,10 @@ static struct blob *random_revert(struct kv_random *random, const struct model *
         choose_range(random, &op);
     if (op.scope != SCOPE_KEY && random_one_in(random, 3))
         op.key.size = 0;
-    if (random_one_in(random, 3))
+    op.undo = random->undos && random_one_in(random, 2);
+    if (op.undo && model->revision > 4 && random_one_in(random, 2))
+        op.as_of = model->revision - random_below(random, 4);
+    if (!op.undo && random_one_in(random, 3))
         op.revision = random_one_in(random, 2) ? model->revision : random_revision(random, model);
     return encode(&op, 1);
 }

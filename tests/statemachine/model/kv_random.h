@@ -22,6 +22,7 @@ struct kv_random {
     uint32_t range_every;   /* deletes */
     uint64_t next_lease;    /* for a key with a time to live */
     bool reverts;           /* some programs are reverts; set by the user */
+    bool undos;             /* some of those undo one revision, which needs cluster version 3 */
     bool queues;            /* the same for queues, bounded counters and touches */
 };
 

@@ -656,7 +656,7 @@ static struct world *world_new(uint64_t seed, enum kind kind, bool tiny_budgets)
         for (unsigned char *b;
              (b = memchr(world->random.keys[i]->data, 'b', world->random.keys[i]->size));)
             *b = '/';
-    world->random.reverts = seed % 2 == 1;
+    world->random.reverts = world->random.undos = seed % 2 == 1;
     world->random.queues = seed % 3 == 0;
     if (seed == 2) { /* not left to chance: one key gets the changes of both hot keys */
         blob_unref(world->random.keys[1]);

@@ -46,40 +46,76 @@ static bool read_access(const struct json_value *value, const char *where,
                        "%smember \"access\" must be \"read\", \"write\" or \"write-only\"", where);
 }
 
+/* The members of a permission.  Those up to ADMIN say what the permission is for. */
+enum {
+    PREFIX,
+    PREFIX_B64,
+    KEY,
+    KEY_B64,
+    START,
+    START_B64,
+    ADMIN,
+    ALL,
+    ACCESS,
+    END,
+    END_B64,
+    NAMES
+};
+
+static const struct json_member_spec permission_members[NAMES] = {
+    [PREFIX] = { "prefix", JSON_STRING }, [PREFIX_B64] = { "prefix_b64", JSON_BASE64 },
+    [KEY] = { "key", JSON_STRING },       [KEY_B64] = { "key_b64", JSON_BASE64 },
+    [START] = { "start", JSON_STRING },   [START_B64] = { "start_b64", JSON_BASE64 },
+    [END] = { "end", JSON_STRING },       [END_B64] = { "end_b64", JSON_BASE64 },
+    [ADMIN] = { "admin", JSON_ARRAY },    [ACCESS] = { "access", JSON_STRING },
+    [ALL] = { "all", JSON_BOOL },
+};
+
+/* Refuses an empty prefix or bound.  It is usually a variable that was not set, and would widen the
+ * permission. */
+static bool check_keys(const struct auth_permission *permission, bool has_end, const char *where,
+                       struct problem *problem)
+{
+    if (permission->key.size > KEY_SIZE_MAX || permission->end.size > KEY_SIZE_MAX ||
+        (permission->scope == GRANT_KEY && permission->key.size == 0))
+        return problem_invalid(problem,
+                               "%sa key must have 1 to %d bytes; a prefix has the same maximum",
+                               where, KEY_SIZE_MAX);
+    if (permission->key.size == 0 && permission->scope == GRANT_PREFIX)
+        return problem_set(problem, ERR_BAD_REQUEST,
+                           "if that is intended, write {\"all\":true,\"access\":\"read\"}",
+                           "%san empty prefix would cover every key", where);
+    if (permission->key.size == 0)
+        return problem_set(problem, ERR_BAD_REQUEST,
+                           "to start at the smallest key, write \"start_b64\":\"AA==\"",
+                           "%sthe start of the range is empty", where);
+    if ((has_end && permission->end.size == 0) || auth_covers_no_key(permission))
+        return problem_set(problem, ERR_BAD_REQUEST, "omit \"end\" for all keys from \"start\" on",
+                           "%sthe range is empty: its end must sort after its start", where);
+    return true;
+}
+
 static bool read_permission(const struct cJSON *object, const char *where,
                             struct auth_permission *out, struct problem *problem)
 {
-    enum {
-        PREFIX,
-        PREFIX_B64,
-        KEY,
-        KEY_B64,
-        START,
-        START_B64,
-        ADMIN,
-        ACCESS,
-        END,
-        END_B64,
-        MEMBERS
-    };
-    static const struct json_member_spec specs[MEMBERS] = {
-        [PREFIX] = { "prefix", JSON_STRING }, [PREFIX_B64] = { "prefix_b64", JSON_BASE64 },
-        [KEY] = { "key", JSON_STRING },       [KEY_B64] = { "key_b64", JSON_BASE64 },
-        [START] = { "start", JSON_STRING },   [START_B64] = { "start_b64", JSON_BASE64 },
-        [END] = { "end", JSON_STRING },       [END_B64] = { "end_b64", JSON_BASE64 },
-        [ADMIN] = { "admin", JSON_ARRAY },    [ACCESS] = { "access", JSON_STRING },
-    };
-    struct json_value values[MEMBERS];
+    struct json_value values[NAMES];
     const struct json_value *subject = NULL;
     unsigned subjects = 0;
 
-    if (!json_read_object(object, specs, MEMBERS, where, values, problem))
+    if (!json_read_object(object, permission_members, NAMES, where, values, problem))
         return false;
+    bool is_all = values[ALL].count != 0;
     for (unsigned i = PREFIX; i <= ADMIN; i++) {
-        if (values[i].present) {
+        /* Responses have an empty prefix beside "all", and may be sent back. */
+        bool repeats_all = is_all && i <= PREFIX_B64 && values[i].text.size == 0;
+        if (values[i].present && !repeats_all) {
             subjects++;
             subject = &values[i];
         }
+    }
+    if (is_all) {
+        subjects++;
+        subject = &values[ALL];
     }
     bool ranged = values[START].present || values[START_B64].present;
     bool has_end = values[END].present || values[END_B64].present;
@@ -87,25 +123,23 @@ static bool read_permission(const struct cJSON *object, const char *where,
     bool is_admin_with_access = subject == &values[ADMIN] && values[ACCESS].present;
     if (subjects != 1 || has_two_ends || (has_end && !ranged) || is_admin_with_access)
         return problem_set(problem, ERR_BAD_REQUEST, permission_example,
-                           "%sa permission is for a prefix, a key, a range, or admin areas", where);
+                           "%sa permission is for a prefix, a key, a range, all keys, or admin "
+                           "areas",
+                           where);
     *out = (struct auth_permission){ .key = subject->text };
     if (subject == &values[ADMIN])
         return read_areas(subject->first, where, out, problem);
     if (ranged)
         out->scope = GRANT_RANGE;
-    else if (values[PREFIX].present || values[PREFIX_B64].present)
-        out->scope = GRANT_PREFIX;
-    else
+    else if (values[KEY].present || values[KEY_B64].present)
         out->scope = GRANT_KEY;
+    else
+        out->scope = GRANT_PREFIX;
     out->end = values[values[END].present ? END : END_B64].text;
-    if (out->key.size > KEY_SIZE_MAX || out->end.size > KEY_SIZE_MAX ||
-        (out->scope == GRANT_KEY && out->key.size == 0))
-        return problem_set(problem, ERR_BAD_REQUEST, "{\"prefix\":\"\"} means all keys",
-                           "%sa key must have 1 to %d bytes; a prefix has the same maximum", where,
-                           KEY_SIZE_MAX);
-    if (auth_covers_no_key(out))
-        return problem_set(problem, ERR_BAD_REQUEST, "omit \"end\" for all keys from \"start\" on",
-                           "%sthe range is empty: its end must sort after its start", where);
+    if (!is_all && !check_keys(out, has_end, where, problem))
+        return false;
+    if (ranged && slice_equal(out->key, slice_of("", 1)))
+        out->key.size = 0; /* A list without a start must be allowed too. */
     auth_simplify(out);
     return read_access(&values[ACCESS], where, out, problem);
 }
@@ -113,17 +147,23 @@ static bool read_permission(const struct cJSON *object, const char *where,
 bool role_read(struct slice body, struct cJSON **tree, struct auth_role *out,
                struct problem *problem)
 {
-    static const struct json_member_spec specs[] = { { "permissions", JSON_ARRAY } };
-    struct json_value permissions;
+    enum { PERMISSIONS, ROLE, MEMBERS };
+    static const struct json_member_spec specs[MEMBERS] = {
+        [PERMISSIONS] = { "permissions", JSON_ARRAY },
+        [ROLE] = { "role", JSON_STRING },
+    };
+    struct json_value values[MEMBERS];
 
     out->n = 0;
     *tree = json_parse(body, problem);
-    if (*tree == NULL || !json_read_object(*tree, specs, 1, "", &permissions, problem))
+    if (*tree == NULL || !json_read_object(*tree, specs, MEMBERS, "", values, problem))
         return false;
-    if (!permissions.present)
+    if (values[ROLE].present && !slice_equal(values[ROLE].text, out->name))
+        return problem_invalid(problem, "member \"role\" must be the name in the path, or absent");
+    if (!values[PERMISSIONS].present)
         return problem_set(problem, ERR_BAD_REQUEST, permission_example,
                            "member \"permissions\" is missing");
-    for (const struct cJSON *at = permissions.first; at != NULL; at = at->next) {
+    for (const struct cJSON *at = values[PERMISSIONS].first; at != NULL; at = at->next) {
         char where[32];
         snprintf(where, sizeof where, "permission %u: ", out->n + 1);
         if (out->n == ROLE_PERMISSIONS_MAX)
@@ -155,7 +195,12 @@ void role_write_permissions(struct json *out, const struct auth_role *role)
         if (permission->scope == GRANT_ADMIN) {
             write_areas(out, permission->areas);
         } else {
-            json_bytes(out, auth_scope_name(permission->scope), permission->key);
+            /* Write an empty prefix or start so that read_permission accepts it. */
+            bool is_empty = permission->key.size == 0, is_range = permission->scope == GRANT_RANGE;
+            json_bytes(out, auth_scope_name(permission->scope),
+                       is_empty && is_range ? slice_of("", 1) : permission->key);
+            if (is_empty && permission->scope == GRANT_PREFIX)
+                json_bool(out, "all", true);
             if (permission->end.size > 0)
                 json_bytes(out, "end", permission->end);
             json_text(out, "access", auth_access_name(permission->access));

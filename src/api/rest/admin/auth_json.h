@@ -11,8 +11,9 @@
 
 struct cJSON;
 
-/* Parses {"permissions":[...]}, the body of PUT /auth/roles/{role}.  The slices in `out` point into
- * *tree, which the caller frees with cJSON_Delete even after a failure. */
+/* Parses {"permissions":[...]}, the body of PUT /auth/roles/{role}, for the role out->name.  The
+ * slices in `out` point into *tree, which the caller frees with cJSON_Delete even after a
+ * failure. */
 bool role_read(struct slice body, struct cJSON **tree, struct auth_role *out,
                struct problem *problem);
 
