@@ -11,6 +11,7 @@ import urllib.request
 from support import ram_disk
 from support.browser import Browser
 from support.cluster import HANG_S, Ports, main, wait_for
+from support.commands import run
 from support.demo import Demo
 
 DESKTOP, PHONE = (1200, 768, 1.5), (375, 1400)
@@ -22,6 +23,16 @@ const send = fetch;
 window.missed = 0;
 window.fetch = (url, options) =>
     options.method === "PUT" && missed < 3 && ++missed ? Promise.reject() : send(url, options);
+"""
+# Keeps writes in flight at the leader, as a busy client does, until `busy` is cleared.
+STAY_BUSY = """
+window.busy = true;
+return import("./nodes.js").then(({ leader, refreshed }) => {
+    for (let i = 0; i < 3; i++) (async () => {
+        while (busy) await (leader() ? fetch(`${leader().url}/kv/load?raw&timeout=1s`, { method: "PUT", body: "1" })
+            .then(response => response.text(), refreshed) : refreshed());
+    })();
+});
 """
 browser = None
 
@@ -39,22 +50,22 @@ def request(url, **options):
 
 
 class Playground(unittest.TestCase):
-    flags = ()
+    flags, size = (), 3
 
     @classmethod
     def setUpClass(cls):
         folder, ports = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="holdfast-test-")), Ports()
         cls.addClassCleanup(ports.close)
         with open(f"{folder}/ports", "w", encoding="ascii") as file:  # other tests need the demo's usual ports
-            file.writelines(f"{ports.take()} {ports.take()}\n" for _ in range(3))
-        cls.demo = cls.enterClassContext(Demo("--dir", folder, *cls.flags))
+            file.writelines(f"{ports.take()} {ports.take()}\n" for _ in range(cls.size))
+        cls.demo = cls.enterClassContext(Demo("--dir", folder, f"--nodes={cls.size}", *cls.flags))
         browser.open(cls.demo.page())
         cls.addClassCleanup(browser.open, "about:blank")
 
     def setUp(self):
         self.see("#logs", "node3")
         browser.press("#repair")
-        self.see("#verdict", "The cluster takes writes", "with all 3 nodes")
+        self.see("#verdict", "The cluster takes writes", f"with all {self.size} nodes")
 
     def tearDown(self):
         self.assertEqual([line for line in browser.console_messages() if "Failed to load" not in line], [])
@@ -181,6 +192,45 @@ class ThreeNodes(Playground):
         self.step("Start it again", f"{away} has caught up")
         self.see_equal_logs()
 
+    def test_scenes_go_on_under_a_steady_load(self):
+        browser.press("#tabs a", "The leader dies")
+        browser.run(STAY_BUSY)
+        self.addCleanup(browser.run, "busy = false")
+        self.step("Write three keys", "appended three entries")
+        self.step("Kill the leader", "the others elected")
+        self.step("Start it again", "read its log")
+
+    def test_a_reloaded_page_overwrites_no_key(self):
+        for _ in range(2):
+            browser.command("POST", "refresh")
+            self.see("#verdict", "The cluster takes writes")
+            browser.press("#write")
+            self.see("#written", "Write 1 ", "was committed")
+        written = request(self.demo.nodes()["node1"][0] + "/kv?prefix=playground/")["kvs"]
+        self.assertEqual({item["version"] for item in written}, {1})
+
+    def test_a_double_click_counts_once(self):
+        def click(count):
+            x, y = browser.run(
+                "const e = document.querySelector('#log-node3 button'); e.scrollIntoView();"
+                "const { x, y } = e.getBoundingClientRect(); return [x + 9, y + 9]"
+            )
+            for kind in "mousePressed", "mouseReleased":
+                browser.devtools("Input.dispatchMouseEvent", type=kind, x=x, y=y, button="left", clickCount=count)
+
+        click(1)
+        self.see("#log-node3", "Start")
+        click(2)
+        self.act("node3", "cut")
+        self.see("#log-node3", "Connect")
+        self.assertEqual(request(self.demo.page() + "/nodes")[2]["state"], "stopped")
+        click(1)
+        self.see("#log-node3", "Kill")
+
+    def test_the_loopback_address_leads_to_the_page(self):
+        browser.open(self.demo.page().replace("localhost", "127.0.0.1"))
+        self.see("#verdict", "The cluster takes writes")
+
     def test_a_single_link_is_cut_and_healed(self):
         def unreachable(name):
             return [peer["id"] for peer in self.status(name)["unreachable"]]
@@ -234,6 +284,28 @@ class ThreeNodes(Playground):
             with self.assertRaises(urllib.error.HTTPError) as refused:
                 request(f"{self.demo.page()}/nodes/node1/{action}", method="POST", headers=headers)
             self.assertEqual(refused.exception.code, code)
+            if code == 403:
+                self.assertIn(self.demo.page(), refused.exception.read().decode())
+
+
+class RemovedMember(Playground):
+    size = 4
+
+    def remove(self, name):
+        node1 = self.demo.nodes()["node1"][0]
+        self.assertEqual(run("member", "remove", name, f"--endpoints={node1}").returncode, 0)
+        self.see("#events", f"{name} was removed from the cluster")
+
+    def test_the_scenes_go_on_while_three_members_are_left(self):
+        self.remove("node4")
+        self.see("#verdict", "with all 3 nodes, and a majority needs 2")
+        browser.command("POST", "refresh")
+        browser.press("#tabs a", "A node catches up")
+        self.step("Kill a follower", "is down")
+        self.step("Write five keys", "has committed")
+        self.step("Start it again", "has caught up")
+        self.remove("node3")
+        self.see("#story", "need at least three members")
 
 
 class Witness(Playground):

@@ -66,9 +66,12 @@ static void list_nodes(const struct playground *playground, struct http_request 
     json_open(&out, NULL, '[');
     for (unsigned i = 0; i < demo->n_nodes; i++) {
         const struct demo_node *node = &demo->nodes[i];
+        char raft_addr[32];
+        snprintf(raft_addr, sizeof raft_addr, "localhost:%u", node->raft_port);
         json_open(&out, NULL, '{');
         json_text(&out, "name", node->name);
         json_text(&out, "url", node->url);
+        json_text(&out, "raft_addr", raft_addr);
         json_text(&out, "state", state_of(node));
         json_bool(&out, "witness", node->witness);
         json_open(&out, "cut", '[');
@@ -144,6 +147,21 @@ static bool is_same_origin(const struct playground *playground, const struct htt
            (origin == NULL || strcmp(origin, playground->url) == 0);
 }
 
+/* The nodes allow only the page's own origin, so the page would not work under another name of this
+ * machine.  A browser that asks for it by its loopback address is led to the right one. */
+static void refuse(const struct playground *playground, struct http_request *request)
+{
+    const struct http_header location = { "Location", playground->url };
+    const char *host = http_request_host(request);
+    char text[128], loopback[32];
+    snprintf(loopback, sizeof loopback, "127.0.0.1:%u", http_server_port(playground->server));
+    snprintf(text, sizeof text, "open %s in a browser on this machine\n", playground->url);
+    if (http_request_method(request) == HTTP_GET && host != NULL && strcmp(host, loopback) == 0)
+        http_reply(request, 307, "text/plain", &location, 1, slice_text(text));
+    else
+        reply_text(request, playground, 403, text);
+}
+
 /* The JavaScript modules in playground/, which the build embeds as C arrays.  Add a new module both
  * here and to PLAYGROUND_FILES in src/cli/include.am. */
 #define PLAYGROUND_MODULES(X)                                                                      \
@@ -183,8 +201,7 @@ static void on_request(void *arg, struct http_request *request)
     struct slice path = http_request_path(request);
     const struct web_file *file = find_file(path);
     if (!is_same_origin(playground, request))
-        reply_text(request, playground, 403,
-                   "this page is only available to a browser on this machine\n");
+        refuse(playground, request);
     else if (http_request_method(request) == HTTP_POST)
         on_action(playground, request);
     else if (slice_equal(path, slice_text("/nodes")))

@@ -1,13 +1,13 @@
 // Plays the scene that the address names, one step for each click.
 import { $, h, render } from "./ui/dom.js";
-import { nodes, refreshed } from "./nodes.js";
+import { demo, nodes, refreshed } from "./nodes.js";
 import { scenes } from "./scenes.js";
 
 class Abandoned extends Error {}
 
 let playing;
 
-const faults = () => JSON.stringify(nodes.map(node => [node.state, node.cut]));
+const faults = () => JSON.stringify(nodes.map(node => [node.name, node.state, node.cut]));
 
 function begin() {
   const script = scenes.find(scene => `#${scene.id}` === location.hash) ?? scenes[0];
@@ -74,7 +74,7 @@ function nextButton({ script, done, waitsFor }) {
 
 export function drawGuide() {
   const { script, done, story, waitsFor } = playing,
-    canPlay = nodes.length >= 3;
+    canPlay = nodes.length >= 3 && !demo.hasOtherVoters;
   render(
     $("tabs"),
     scenes.map(scene =>
@@ -95,7 +95,10 @@ export function drawGuide() {
     $("story"),
     (canPlay
       ? story
-      : ["The scenes need a cluster that survives the loss of a node.", "Run holdfast demo --nodes=3."]
+      : [
+          "The scenes need at least three members, all started by the demo.",
+          "For a new cluster, stop the demo and run holdfast demo --nodes=3.",
+        ]
     ).map(text => h("p", {}, text)),
   );
   render(

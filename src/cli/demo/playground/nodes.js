@@ -4,11 +4,12 @@ const REFRESH_MS = 200,
   ANSWER_MS = 5000,
   EVENTS_MAX = 100;
 
-// From the demo: name, url, state, witness, cut.  `status` is the node's last report, and `answers`
+// From the demo: name, url, raft_addr, state, witness, cut.  `status` is the node's last report, and `answers`
 // says whether that is current.  `overwritten` is the end of its log that a leader last replaced.
-export const nodes = [];
+const processes = [];
+export const nodes = []; // the processes that have not been removed from the cluster
 export const events = []; // newest first
-export const demo = { answers: true, lastWrite: null };
+export const demo = { answers: true, lastWrite: null, hasOtherVoters: false };
 
 const sleep = ms => new Promise(resolve => setTimeout(resolve, ms));
 export const names = some => new Intl.ListFormat("en-GB").format(some.map(node => node.name));
@@ -17,7 +18,7 @@ export const entries = (first, last) => (first === last ? `entry ${first}` : `en
 export const majority = () => Math.floor(nodes.length / 2) + 1;
 export const isUp = node => node.state === "running" && node.answers;
 export const isCut = (a, b) => a.cut.includes(b.name);
-export const isCutOff = node => node.cut.length > 0 && node.cut.length === nodes.length - 1;
+export const isCutOff = node => nodes.length > 1 && nodes.every(other => other === node || isCut(node, other));
 export const leads = node => isUp(node) && node.status.state === "leader";
 export const reachedBy = node => nodes.filter(other => isUp(other) && !isCut(node, other));
 
@@ -88,14 +89,37 @@ async function askNode(node) {
 }
 
 function updateProcess(process, i) {
-  const node = (nodes[i] ??= { ...process, answers: false, status: { log_last_index: 0, log_terms: [] } });
+  const node = (processes[i] ??= { ...process, answers: false, status: { log_last_index: 0, log_terms: [] } });
   if (node.state !== process.state) {
     node.answers = false;
     record(`${node.name} is ${process.state}`);
   }
-  for (const other of nodes.slice(0, i).filter(other => isCut(node, other) !== isCut(process, other)))
+  for (const other of processes.slice(0, i).filter(other => isCut(node, other) !== isCut(process, other)))
     record(`The link between ${names([other, node])} is ${isCut(process, other) ? "cut" : "healed"}`);
   Object.assign(node, process);
+}
+
+let members = null,
+  areMembersAsked = false;
+
+// Members can be added and removed in a node's console.  The node with the newest log knows best.
+async function askForMembers() {
+  const [source] = nodes
+    .filter(node => isUp(node) && !node.witness)
+    .sort(({ status: a }, { status: b }) => b.log_last_term - a.log_last_term || b.log_last_index - a.log_last_index);
+  if (areMembersAsked || !source) return;
+  areMembersAsked = true;
+  members = (await get(`${source.url}/cluster/members`))?.members ?? members;
+  areMembersAsked = false;
+}
+
+function updateMembers() {
+  const now = processes.filter(node => members?.some(member => member.raft_addr === node.raft_addr) ?? true);
+  for (const node of nodes.filter(node => !now.includes(node))) record(`${node.name} was removed from the cluster`);
+  nodes.splice(0, Infinity, ...now);
+  demo.hasOtherVoters = members?.some(
+    member => member.role !== "learner" && !processes.some(node => node.raft_addr === member.raft_addr),
+  );
 }
 
 const waiting = [];
@@ -106,14 +130,16 @@ export const refreshed = () => new Promise(resolve => waiting.push(resolve));
 export async function refreshForever(draw) {
   for (;;) {
     const due = waiting.splice(0),
-      processes = await get("nodes"),
+      listed = await get("nodes"),
       pause = sleep(REFRESH_MS);
-    demo.answers = processes !== null;
+    demo.answers = listed !== null;
     // Another demo has taken the address.
-    if (processes && nodes.length > 0 && processes.length !== nodes.length) return location.reload();
-    processes?.forEach(updateProcess);
+    if (listed && processes.length > 0 && listed.length !== processes.length) return location.reload();
+    listed?.forEach(updateProcess);
+    updateMembers();
     const asked = nodes.filter(node => node.state === "running" && !node.isAsked).map(askNode);
     await Promise.race([Promise.all(asked), pause]); // a hung node must not stop the page
+    askForMembers();
     draw();
     for (const resolve of due) resolve();
     await pause;
@@ -136,6 +162,7 @@ export const repair = () =>
     ]),
   );
 
+const folder = `playground/${new Date().toISOString()}`; // its own for each load of the page
 let written = 0;
 
 // Resolves to the outcome: "applied", "not_applied" or "unknown".
@@ -143,7 +170,7 @@ export async function write(node) {
   const number = ++written;
   let outcome = "unknown";
   try {
-    const response = await fetch(`${node.url}/kv/playground/${number}?raw&timeout=2s`, {
+    const response = await fetch(`${node.url}/kv/${folder}/${number}?raw&timeout=2s`, {
       method: "PUT",
       body: `value ${number}`,
       signal: AbortSignal.timeout(ANSWER_MS),

@@ -44,4 +44,13 @@ $("stream").onclick = () => {
   $("stream").setAttribute("aria-pressed", stream !== null);
   $("written").setAttribute("aria-live", stream === null ? "polite" : "off");
 };
+// Most buttons change their meaning when they are pressed, so a double click or a held key counts once.
+function dropRepeat(event) {
+  const isRepeat = event.type === "click" ? event.detail > 1 : event.repeat && event.key === "Enter";
+  if (!isRepeat || !event.target.closest("button:not(#write), [role=button]")) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
+for (const type of ["click", "keydown"]) addEventListener(type, dropRepeat, { capture: true });
+
 refreshForever(draw);

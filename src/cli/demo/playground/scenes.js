@@ -15,24 +15,32 @@ import {
   write,
 } from "./nodes.js";
 
-// The leader, once it and its followers have committed its whole log.
+// Returns a condition: the leader, once it and its followers have committed the log that it had
+// when the condition first saw it lead.  Under a steady load they never have its whole log.
 function settledLeader() {
-  const node = leader(),
-    last = node?.status.log_last_index;
-  return (
-    node &&
-    followersOf(node).every(({ witness, status }) => (witness ? status.log_last_index : status.commit_index) >= last) &&
-    node
-  );
+  let goal;
+  return () => {
+    const node = leader();
+    if (!node) return false;
+    if (goal?.term !== node.status.term) goal = node.status;
+    const hasReached = ({ witness, status }) =>
+      (witness ? status.log_last_index : status.commit_index) >= goal.log_last_index;
+    return followersOf(node).every(hasReached) && node;
+  };
 }
 
-const allAgree = scene =>
-  scene.until("all logs to agree", () => {
-    const node = settledLeader();
+function allAgree(scene) {
+  const settled = settledLeader();
+  return scene.until("all logs to agree", () => {
+    const node = settled();
     return node && followersOf(node).length === nodes.length && node.status.fewer_copies_ms === null && node;
   });
+}
 
-const successor = scene => scene.until("an election", () => !leads(scene.node) && settledLeader());
+function successor(scene) {
+  const settled = settledLeader();
+  return scene.until("an election", () => !leads(scene.node) && settled());
+}
 
 async function reset(scene) {
   await repair();
@@ -43,7 +51,7 @@ async function reset(scene) {
 
 async function commit(scene, count) {
   while (count > 0) if ((await write(await scene.until("the writes", leader))) === "applied") count--;
-  return scene.until("the writes", settledLeader);
+  return scene.until("the writes", settledLeader());
 }
 
 // A cut-off leader accepts writes only until it steps down, so one step does both.  If the browser

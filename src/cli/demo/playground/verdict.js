@@ -47,6 +47,8 @@ function withoutLeader() {
 
 function verdict() {
   if (!demo.answers) return ["The demo does not answer", "bad", "start it again with holdfast demo."];
+  if (demo.hasOtherVoters)
+    return ["This page cannot judge the cluster", "warn", "it has voters that the demo did not start."];
   const alarm = Object.keys(BLOCKING_ALARMS).find(name => leader()?.status.alarms.includes(name));
   if (alarm) return ["The cluster may refuse writes", "bad", `${leader().name} leads, but ${BLOCKING_ALARMS[alarm]}.`];
   return leader()
