@@ -76,7 +76,7 @@ function setLeader(now, { name, revision }) {
     $("stale"),
     h("strong", {}, "Possibly stale."),
     ` This is ${name}'s own copy${revision == null ? "" : `, at revision ${revision}`}. `,
-    "Other nodes may have newer data. The view is current again as soon as there is a leader.",
+    "Other nodes may have newer data. The view is current again as soon as this node reaches a leader.",
   );
   if (now === hasLeader) return;
   hasLeader = now;
