@@ -9,6 +9,7 @@ import json
 import os
 import pathlib
 import select
+import shlex
 import signal
 import subprocess
 import threading
@@ -394,10 +395,10 @@ class Locks(SharedCluster):
         done = self.run_command("lock", "words", "--", "echo", "a", "-mode=b", "c")
         self.assertEqual(done.stdout, "a -mode=b c\n")
 
-    def start_family(self, name, **options):
+    def start_family(self, name, ttl="12s", **options):
         """Also returns the /proc entry of a grandchild that is hard to end."""
         script = """setsid sh -c 'trap "" TERM; echo $$; exec sleep 300' & wait"""
-        process = self.start_command("lock", name, "--ttl=12s", "--", "sh", "-c", script, **options)
+        process = self.start_command("lock", name, f"--ttl={ttl}", "--", "sh", "-c", script, **options)
         return process, f"/proc/{int(process.stdout.readline())}"
 
     def test_a_signal_terminates_descendant_processes(self):
@@ -405,6 +406,58 @@ class Locks(SharedCluster):
         process.terminate()
         self.assertEqual(process.wait(HANG_S), 128 + signal.SIGTERM)
         self.assertFalse(os.path.exists(grandchild))
+
+    def assert_ends_before_the_next_holder(self, name, entry):
+        done = self.run_command("lock", name, "--", "test", "!", "-e", entry)
+        self.assertEqual(done.returncode, 0, "the job still runs beside the next holder")
+
+    def test_the_job_of_a_killed_holder_ends_before_the_next_one_starts(self):
+        for kill in os.kill, os.killpg:
+            with self.subTest(kill=kill.__name__):
+                process, grandchild = self.start_family("killed", ttl="5s", process_group=0)
+                kill(process.pid, signal.SIGKILL)
+                self.assert_ends_before_the_next_holder("killed", grandchild)
+
+    def test_the_job_of_a_frozen_holder_ends_with_its_lock(self):
+        process, grandchild = self.start_family("frozen", ttl="5s")
+        process.send_signal(signal.SIGSTOP)
+        wait_for("the job ends", lambda: not os.path.exists(grandchild))
+        process.send_signal(signal.SIGCONT)
+        self.assertEqual(process.wait(HANG_S), 3)
+
+    def test_the_job_ends_if_its_keeper_is_killed(self):
+        script = """setsid sh -c 'trap "" TERM; echo $0 $$; exec sleep 300' $PPID & wait"""
+        process = self.start_command("lock", "keeper", "--ttl=5m", "--", "sh", "-c", script)
+        keeper, grandchild = map(int, process.stdout.readline().split())
+        os.kill(keeper, signal.SIGKILL)
+        self.assert_ends_before_the_next_holder("keeper", f"/proc/{grandchild}")
+        self.assertEqual(process.wait(HANG_S), 128 + signal.SIGKILL)
+
+    def test_a_job_outlives_the_first_time_to_live(self):
+        self.assertEqual(self.run_command("lock", "long", "--ttl=5s", "--", "sleep", "6").returncode, 0)
+
+    def test_a_command_can_signal_the_holder_as_its_parent(self):
+        done = self.run_command("lock", "parent", "--", "sh", "-c", "kill $PPID; exec sleep 300")
+        self.assertEqual(done.returncode, 128 + signal.SIGTERM)
+
+    def test_the_command_has_the_terminal_and_its_job_control(self):
+        ours, theirs = os.openpty()
+        self.addCleanup(os.close, ours)
+        job = shlex.join(self.command("lock", "tty", "--ttl=5m", "--", "sh", "-c", "echo ready; exec sed s/^/got-/"))
+        script = f'set -m; {job}; echo "stopped $?"; fg >/dev/null'
+        shell = subprocess.Popen(["bash", "-c", script], preexec_fn=lambda: os.login_tty(theirs))
+        self.addCleanup(shell.wait)
+        self.addCleanup(shell.kill)
+        os.close(theirs)
+        for typed, shown in (b"", b"ready"), (b"a\n", b"got-a"), (b"\x1a", b"stopped 148"), (b"b\n", b"got-b"):
+            os.write(ours, typed)
+            screen = b""
+            while shown not in screen:
+                self.assertTrue(select.select([ours], [], [], HANG_S)[0], (shown, screen))
+                screen += os.read(ours, 4096)
+        os.write(ours, b"\x03")
+        self.assertIn(shell.wait(HANG_S), (-signal.SIGINT, 128 + signal.SIGINT))
+        self.assertFalse(self.held("tty"))
 
     def test_losing_the_lock_terminates_descendant_processes_even_if_output_blocks(self):
         unread, full = os.pipe2(os.O_NONBLOCK)
