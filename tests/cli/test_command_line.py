@@ -397,7 +397,7 @@ class Timeouts(unittest.TestCase):
 
 
 class Outage(unittest.TestCase):
-    def test_defrag_skips_a_member_that_was_added_but_never_started(self):
+    def test_defrag_and_reload_skip_a_member_that_was_added_but_never_started(self):
         with Cluster(1) as cluster:
             environment = {"HOLDFAST_ENDPOINTS": cluster.wait_announced().url}
             address = f"127.0.0.1:{cluster.ports.take()}"
@@ -408,6 +408,10 @@ class Outage(unittest.TestCase):
                 (3, f"{address}: skipped, because it has not joined the cluster yet; see: holdfast doctor\n"),
             )
             self.assertIn("node1: from ", out)
+            code, out, err = run("reload", environment=environment)
+            self.assertEqual(code, 3, err)
+            self.assertRegex(err, f"{address}: .*skipped")
+            self.assertIn("nothing has changed", out)
 
     def test_commands_report_a_lost_quorum_and_a_lost_cluster(self):
         with Cluster(2) as cluster:
@@ -428,7 +432,11 @@ class Outage(unittest.TestCase):
                 self.assertRegex(out, rf"(?m)^{lost.name} .* down ")
                 self.assertRegex(out, rf"(?m)^{left.name} .* unknown ")
                 self.assertIn("no leader", err)
-            self.assertIn("have no leader", run("status", environment=environment)[2])
+            for output in "--output=text", "--output=json":
+                code, out, err = run("status", output, environment=environment)
+                self.assertEqual(code, 3, err)
+                self.assertIn(left.name, out)
+                self.assertIn("have no leader", err)
             self.assertIn(
                 f"{lost.http_addr}: skipped, because it does not answer",
                 run("defrag", "--timeout=3s", environment=environment)[2],

@@ -384,15 +384,18 @@ TEST(status_lists_the_members_and_no_former_ones)
         "{\"id\":\"a2\",\"name\":null,\"role\":\"voter\",\"raft_addr\":\"db2:9\",\"http_addr\":"
         "null}]}");
     for (int i = 0; i < 2; i++)
-        fake_respond(fake, 200, NULL, "{\"id\":\"a1\",\"name\":\"node1\",\"state\":\"leader\"}\n");
+        fake_respond(fake, 200, NULL,
+                     "{\"id\":\"a1\",\"name\":\"node1\",\"state\":\"leader\",\"leader\":\"a1\"}\n");
     snprintf(endpoints, sizeof endpoints, "%s,%s", fake_url(fake), former);
     ck_assert_int_eq(run("status", "--endpoints", endpoints), 0);
     ck_assert_ptr_nonnull(strstr(strstr(out, "\ndb2:9  -  "), "  unreachable"));
     ck_assert_ptr_null(strstr(out, strstr(former, "://") + 3));
     ck_assert_int_eq(run("status", "--output=json", "--endpoints", endpoints), 0);
-    ck_assert_str_eq(out, "{\"nodes\":[{\"id\":\"a1\",\"name\":\"node1\",\"state\":\"leader\"},"
-                          "{\"id\":\"a2\",\"name\":\"\",\"raft_addr\":\"db2:9\",\"http_addr\":\"\","
-                          "\"state\":\"unreachable\"}]}\n");
+    ck_assert_str_eq(
+        out,
+        "{\"nodes\":[{\"id\":\"a1\",\"name\":\"node1\",\"state\":\"leader\",\"leader\":\"a1\"},"
+        "{\"id\":\"a2\",\"name\":\"\",\"raft_addr\":\"db2:9\",\"http_addr\":\"\","
+        "\"state\":\"unreachable\"}]}\n");
     close(fd);
 }
 
@@ -400,7 +403,7 @@ TEST(status_lists_the_members_and_no_former_ones)
 
 #define NODE(id, cluster, timeline, version)                                                       \
     "{\"id\":\"" id "\",\"cluster_id\":\"" cluster "\",\"timeline\":" timeline                     \
-    ",\"state\":\"follower\",\"revision\":1,\"count\":0,\"name\":\"n-" version                     \
+    ",\"leader\":\"a9\",\"state\":\"follower\",\"revision\":1,\"count\":0,\"name\":\"n-" version   \
     "\",\"version\":\"" version "\"}"
 
 static const struct {

@@ -113,6 +113,29 @@ static int reload(struct session *session, const struct holdfast_result *info, s
     return tree_text(response, "refused") != NULL ? COMMAND_FAILED : COMMAND_OK;
 }
 
+/* Reports the members that had no address at which we could ask them.  Returns the exit status. */
+static int report_unasked(const struct holdfast_result *info, const struct visits *visits,
+                          cJSON *nodes)
+{
+    int status = COMMAND_OK;
+    static const char why[] = "it has announced no address that this machine can use";
+    if (info->error != HOLDFAST_OK)
+        return command_fail(
+            COMMAND_NO_CLUSTER,
+            "only the endpoints are asked to reload, because the members are unknown: "
+            "%s; if that is enough, add --only-endpoints",
+            info->message);
+    for (size_t i = 0; i < info->n_members; i++) {
+        const struct holdfast_member *member = &info->members[i];
+        if (visits_find(visits, info, member) != NULL ||
+            visits_at(visits, member->http_addr) != NULL)
+            continue;
+        record_failure(nodes, member->raft_addr, why);
+        status = command_fail(COMMAND_NO_CLUSTER, "skipped, because %s; send it SIGHUP", why);
+    }
+    return status;
+}
+
 int client_reload(struct session *session, int argc, char **argv)
 {
     bool is_json = session->flags.json;
@@ -125,6 +148,8 @@ int client_reload(struct session *session, int argc, char **argv)
     session->flags.json = false;
     struct holdfast_result *info = holdfast_info(session->db, &session->call);
     client_visit_nodes(session, info, &visits);
+    if (!session->connect.only_endpoints)
+        status = report_unasked(info, &visits, nodes);
     for (struct visit *visit = visits.at; visit < visits.at + visits.n; visit++) {
         int own = visit_is_trusted(visit, info) ? reload(session, info, visit, is_json, nodes)
                                                 : skip(session, nodes, visit);

@@ -246,10 +246,9 @@ int client_status(struct session *session, int argc, char **argv)
     if (status_table.answered == 0)
         return command_fail(COMMAND_NO_CLUSTER, "no node answered; start the nodes, or name others "
                                                 "with --endpoints or HOLDFAST_ENDPOINTS");
-    if (!status_table.knows_leader && !flags->json)
-        fputs("holdfast: these nodes have no leader, so they cannot take writes; see: holdfast "
-              "doctor\n",
-              stderr);
+    if (!status_table.knows_leader)
+        return command_fail(COMMAND_NO_CLUSTER, "these nodes have no leader, so they cannot take "
+                                                "writes; see: holdfast doctor");
     return COMMAND_OK;
 }
 

@@ -49,12 +49,14 @@
       ansible.builtin.shell: |
         set -e
         export HOLDFAST_ENDPOINTS=https://{{ holdfast_host | quote }}:8001
+        # Succeeds if the node answers, even without a leader.
+        own_status() { holdfast status --only-endpoints --output=json | grep '"uptime_ms"'; }
         systemctl daemon-reload
         {% if holdfast_restore_file %}
         trap 'rm /var/cache/holdfast.backup' EXIT
         # The cluster of an earlier attempt may have begun to serve since the survey.  So a node with data must answer.
         before=waiting_for
-        [ ! -e {{ holdfast_data_dir | quote }}/log ] || before=$(holdfast status --only-endpoints --output=json)
+        [ ! -e {{ holdfast_data_dir | quote }}/log ] || before=$(own_status)
         {% endif %}
         systemctl stop holdfast
         {% if holdfast_restore_file %}
@@ -65,7 +67,7 @@
         {% endif %}
         systemctl enable --now --no-block holdfast
         for attempt in $(seq 20); do
-            holdfast status --only-endpoints && exit
+            own_status && exit
             sleep 1
         done
         exit 1

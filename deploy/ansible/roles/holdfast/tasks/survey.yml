@@ -102,7 +102,8 @@
     - name: Ask each node for its status and its members
       ansible.builtin.shell: |
         export HOLDFAST_ENDPOINTS=https://{{ holdfast_host | quote }}:8001
-        holdfast status --only-endpoints --output=json && holdfast member list --output=json
+        # A node without a leader counts as having answered.
+        holdfast status --only-endpoints --output=json | grep '"uptime_ms"' && holdfast member list --output=json
       environment: "{{ holdfast_client }}"
       register: holdfast_answer
       changed_when: false
