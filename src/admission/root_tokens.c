@@ -8,6 +8,7 @@
 
 #include <admission/credential.h>
 #include <base/blob.h>
+#include <base/encoding/text.h>
 #include <base/log.h>
 #include <base/os/file_user.h>
 #include <base/os/secret_file.h>
@@ -87,8 +88,8 @@ bool root_tokens_open(const char *path, struct root_tokens **out, struct error_t
     tokens->path = memory_strdup(path);
     bool ok = load(path, &tokens->digests, &tokens->seen, why);
     if (ok && tokens->digests.n == 0)
-        ok = reject(why, "%.300s contains no token; to make one: holdfast keygen > %.300s", path,
-                    path);
+        ok = reject(why, "%.300s contains no token; to make one: holdfast keygen > %s", path,
+                    SHELL_PATH(path));
     if (ok) {
         *out = tokens;
         return true;

@@ -85,7 +85,7 @@ static enum err check_kind(struct backup_file *backup)
     if (memcmp(head, export_start, strlen(export_start)) == 0)
         return fail(backup, ERR_FOREIGN,
                     "%s is an export, not a backup; write it to a cluster with: holdfast import %s",
-                    backup->path, backup->path);
+                    backup->path, SHELL_PATH(backup->path));
     return lmdb_version_check_file(backup->path, &backup->message);
 }
 

@@ -5,7 +5,6 @@
 #include <backup/backup_checksums.h>
 #include <base/blob.h>
 #include <base/encoding/text.h>
-#include <base/slice.h>
 
 #include <dirent.h>
 #include <errno.h>
@@ -98,7 +97,7 @@ int backup_folder_remove(const char *folder, const char *name)
 
 void backup_folder_print_files(FILE *out, const char *folder, const char *name)
 {
-    text_shell_word(out, folder[0] == '-' ? " ./" : " ", slice_text(folder), false);
+    text_shell_path(out, " ", folder);
     fprintf(out, "/%s*", name);
 }
 

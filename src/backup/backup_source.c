@@ -190,7 +190,7 @@ static enum err open_continuous(struct backup_source *source)
         return source_message_add(source, err == ERR_NOT_FOUND ? ERR_BAD_REQUEST : err,
                                   "run %" PRIu64 " has no intact checkpoint before that moment; "
                                   "see what is covered: holdfast doctor --backup=%s",
-                                  source->run, source->folder);
+                                  source->run, SHELL_WORD(source->folder));
     source->revision = source->file.latest.revision;
     source->replays = source->end > source->file.info.index;
     source->newest = source->listing.highest;
@@ -260,7 +260,7 @@ static enum err open_full_backups(struct backup_source *source, const char *at)
                                  "%s has only full backups, so name one of its files.  `holdfast "
                                  "export --backup=FILE --at=%s` reads the history in a later one; "
                                  "see what is covered: holdfast doctor --backup=%s",
-                                 source->folder, at, source->folder);
+                                 source->folder, SHELL_WORD(at), SHELL_WORD(source->folder));
     else
         err = open_last(source, backups, n);
     free(backups);

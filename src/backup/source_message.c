@@ -135,5 +135,5 @@ enum err source_message_refuse(struct backup_source *source, const struct backup
     }
     if (!has_offered)
         offer_runs(source);
-    return SAY(source, "see what is covered: holdfast doctor --backup=%s", folder);
+    return SAY(source, "see what is covered: holdfast doctor --backup=%s", SHELL_WORD(folder));
 }

@@ -17,6 +17,7 @@
 #include <base/job_queue.h>
 #include <base/log_json.h>
 #include <base/os/clock.h>
+#include <base/os/terminal.h>
 #include <base/os/thread.h>
 #include <base/panic.h>
 #include <base/slice.h>
@@ -113,7 +114,7 @@ static struct {
 
 /* Writes a line to standard error, in a single write if possible, so that the lines of several
  * processes do not mix.  If the write fails, counts the line as dropped and returns false. */
-static bool write_line(const char *line, size_t size)
+static bool write_whole(const char *line, size_t size)
 {
     while (size > 0) {
         ssize_t n = write(STDERR_FILENO, line, size);
@@ -128,6 +129,15 @@ static bool write_line(const char *line, size_t size)
         line += n;
         size -= (size_t)n;
     }
+    return true;
+}
+
+static bool write_line(const char *line, size_t size)
+{
+    char escaped[sizeof "<3>" + LOG_LINE_MAX + TERMINAL_ESCAPE_MAX];
+    for (struct slice rest = slice_of(line, size); rest.size > 0;)
+        if (!write_whole(escaped, terminal_escape(&rest, escaped, sizeof escaped)))
+            return false;
     return true;
 }
 

@@ -3,6 +3,8 @@
 
 #include <base/encoding/text.h>
 #include <base/os/clock.h>
+#include <base/os/terminal.h>
+#include <base/slice.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -61,9 +63,13 @@ void progress_line_print(const char *text)
     line.is_shown = ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0;
     /* Cut the text to the width of the terminal, because "\r" cannot overwrite a line that has
      * wrapped. */
-    if (line.is_shown)
-        fprintf(stderr, "\r%.*s\033[K", size.ws_col > 0 ? size.ws_col - 1 : PROGRESS_TEXT_MAX,
-                text);
+    if (!line.is_shown)
+        return;
+    char escaped[PROGRESS_TEXT_MAX] = "";
+    struct slice rest = slice_text(text);
+    terminal_escape(&rest, escaped, sizeof escaped - 1);
+    fprintf(terminal_raw(stderr), "\r%.*s\033[K",
+            size.ws_col > 0 ? size.ws_col - 1 : PROGRESS_TEXT_MAX, escaped);
 }
 
 void progress_line_show(const char *what, uint64_t done, uint64_t total, const char *unit)
@@ -84,6 +90,6 @@ void progress_line_show(const char *what, uint64_t done, uint64_t total, const c
 void progress_line_clear(void)
 {
     if (line.is_shown)
-        fputs("\r\033[K", stderr);
+        fputs("\r\033[K", terminal_raw(stderr));
     line = (struct line){ 0 };
 }

@@ -5,9 +5,11 @@
 #include <base/config/command_line.h>
 #include <base/config/flags.h>
 #include <base/config/values.h>
+#include <base/encoding/text.h>
 #include <base/log.h>
 #include <base/os/descriptors.h>
 #include <base/os/mapped_files.h>
+#include <base/os/terminal.h>
 #include <cli/commands.h>
 #include <cli/demo/demo.h>
 #include <cli/session/client_flags.h>
@@ -95,7 +97,7 @@ static int unknown_command(const char *name, const char *next)
         client_command_find(client_commands, lower) != NULL ? lower : nearest_word(lower, names, n);
     if (nearest != NULL)
         return usage_error("there is no command \"%s\"; did you mean \"%s\"?", name, nearest);
-    return usage_error("there is no command \"%s\"; see: holdfast help", name);
+    return usage_error("there is no command \"%s\"; see: holdfast help", text_unless_secret(name));
 }
 
 static const struct subcommand *find_command(const char *name)
@@ -280,6 +282,7 @@ static void reset_inherited_state(void)
 int main(int argc, char **argv)
 {
     reset_inherited_state();
+    terminal_guard();
     /* A write to a closed socket or pipe should fail with EPIPE instead of killing the process. */
     signal(SIGPIPE, SIG_IGN);
     /* A write beyond the file size limit (ulimit -f) should not kill the process, but fail with an

@@ -6,6 +6,7 @@
 #include <tls/certificates.h>
 
 #include <base/blob.h>
+#include <base/encoding/text.h>
 #include <base/os/file_user.h>
 #include <base/os/secret_file.h>
 #include <tls/context.h>
@@ -63,8 +64,8 @@ static bool load_identity(SSL_CTX *context, const struct tls_files *files, struc
         error_text_set(
             why,
             "the key %.200s needs a passphrase, which a server cannot ask for; to remove it: "
-            "openssl pkey -in %.200s -out plain.key",
-            files->key, files->key);
+            "openssl pkey -in %s -out plain.key",
+            files->key, SHELL_PATH(files->key));
     else if (ERR_GET_REASON(error) == X509_R_KEY_VALUES_MISMATCH ||
              ERR_GET_REASON(error) == X509_R_KEY_TYPE_MISMATCH)
         error_text_set(why, "the key %.300s does not belong to the certificate %.300s", files->key,

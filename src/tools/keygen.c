@@ -5,6 +5,7 @@
 #include <base/config/command_line.h>
 #include <base/config/flags.h>
 #include <base/encoding/base64.h>
+#include <base/encoding/text.h>
 #include <base/error_text.h>
 #include <base/os/random.h>
 #include <base/os/secret_file.h>
@@ -45,10 +46,10 @@ static int write_new(const char *path, const char *key)
     struct error_text why;
     if (!file_write_whole(path, key, strlen(key), 0600, false, &why))
         return usage_error("%s; to change the key of a running cluster: holdfast keygen --add %s",
-                           why.text, path);
+                           why.text, SHELL_PATH(path));
     printf("%s: a new key.  Copy it to each machine of the cluster, and start the nodes with\n"
            "  holdfast server --cluster-key-file=%s ...\n",
-           path, path);
+           path, SHELL_WORD(path));
     return COMMAND_OK;
 }
 
@@ -70,7 +71,7 @@ static int add_to(const char *path, const char *key)
            "each machine;\n20 seconds after all nodes have read it, remove the second line "
            "everywhere:\n"
            "  sed -i 2d %s\n",
-           path, path);
+           path, SHELL_PATH(path));
     return COMMAND_OK;
 }
 

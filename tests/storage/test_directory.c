@@ -281,7 +281,7 @@ TEST(other_users_lose_access_to_the_directory)
     if (chown(planted, 5001, 5001) != 0)
         return; /* needs root */
     ck_assert_int_eq(chmod(path, 0757), 0);
-    snprintf(command, sizeof command, "chown -R root '%s'", path);
+    snprintf(command, sizeof command, "chown -R root %s", path);
     expect_refused(ERR_FOREIGN, command);
     ck_assert_int_eq(system(command), 0);
     must_open();

@@ -184,7 +184,7 @@ bool json_require_empty(struct slice body, struct problem *problem)
         return true;
     return problem_set(problem, ERR_BAD_REQUEST,
                        "omit the body; holdfast-api(7) lists the parameters of each route",
-                       "this request takes no body, but has %s", problem_quote(body).text);
+                       "this request takes no body, but has one of %s", COUNTED(body.size, "byte"));
 }
 
 bool json_looks_like_object(struct slice body)

@@ -2,6 +2,7 @@
  * checking the number of arguments, and choosing the exit status. */
 #include <base/config/command_line.h>
 
+#include <base/encoding/text.h>
 #include <base/error_text.h>
 #include <base/log.h>
 
@@ -59,7 +60,7 @@ int command_check(const struct usage *usage, const char *name, enum flags_end en
     }
     if (argc > usage->arguments_max && usage->arguments_max == 0)
         return usage_error("unexpected argument \"%s\": %s takes %s; see: holdfast help %s",
-                           argv[0], name,
+                           text_unless_secret(argv[0]), name,
                            usage->arguments[0] == '-' ? usage->arguments : "only flags", name);
     if (argc > usage->arguments_max)
         return usage_error("%s takes %s; an argument with spaces needs quotes", name,

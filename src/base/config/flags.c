@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { HELP_FLAG_MAX = 64 };
+enum { HELP_FLAG_MAX = 64, FLAG_NAME_MAX = 30 };
 
 /* ---- values */
 
@@ -211,8 +211,10 @@ const char *flags_nearest(const struct flag *flags, unsigned groups, const char 
 
 /* ---- a command line */
 
+/* Explains the unknown flag `word`.  After an argument it may really be a value, such as a password
+ * or a PEM file, so the message then repeats it only if it is written like one of our flags. */
 static enum flags_end unknown(const struct flag *flags, unsigned groups, const char *command,
-                              const char *word, struct error_text *why)
+                              const char *word, bool follows_argument, struct error_text *why)
 {
     char name[64];
     const char *bare = word + strspn(word, "-");
@@ -220,11 +222,20 @@ static enum flags_end unknown(const struct flag *flags, unsigned groups, const c
     const char *nearest = flags_nearest(flags, groups, name);
     const char *dashes = word[1] == '-' ? "--" : "-";
     const char *advice = advice_for(command, name);
+    bool is_flag_name = bare - word <= 2 && name[0] != '\0' &&
+                        name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-_")] == '\0' &&
+                        strlen(name) <= FLAG_NAME_MAX;
     if (advice != NULL)
         error_text_set(why, "%s has no flag %s%s; %s", command, dashes, name, advice);
     else if (nearest != NULL)
         error_text_set(why, "%s has no flag %s%s; did you mean --%s?", command, dashes, name,
                        nearest);
+    else if (!is_flag_name || (follows_argument && word[1] != '-' && name[1] != '\0'))
+        error_text_set(why,
+                       "an argument of %s begins with a dash, but is not one of its flags; if it "
+                       "is a value, put -- before it, and the flags before that; see: holdfast "
+                       "help %s",
+                       command, command);
     else
         error_text_set(
             why, "%s has no flag %s%s; see: holdfast help %s%s", command, dashes, name, command,
@@ -254,6 +265,15 @@ static bool asks_for_help(const char *word)
     return strcmp(word, "-h") == 0 || strcmp(word + strspn(word, "-"), "help") == 0;
 }
 
+/* Removes the quoted `value` from the start of the message about it. */
+static void hide_value(const char *value, struct error_text *why)
+{
+    char quoted[sizeof "\"\"" + 100];
+    size_t size = (size_t)snprintf(quoted, sizeof quoted, "\"%.100s\"", value);
+    if (strncmp(why->text, quoted, size) == 0)
+        error_text_set(why, "the next argument%s", why->text + size);
+}
+
 enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, char **argv,
                           void *out, struct error_text *why)
 {
@@ -271,7 +291,7 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
             return FLAGS_HELP_ALL;
         const struct flag *flag = flags_find(flags, groups, argv[i], &value);
         if (flag == NULL)
-            return unknown(flags, groups, command, argv[i], why);
+            return unknown(flags, groups, command, argv[i], n > 0, why);
         if (value == NULL && flag->argument == NULL)
             value = "true";
         /* Take the value from the next word, unless that word is a flag.  For example, "--prefix
@@ -287,6 +307,9 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
             return FLAGS_INVALID;
         }
         if (!flag->read(flag, value, (char *)out + flag->at, why)) {
+            /* In `put KEY --ttl $UNSET "$SECRET"`, the flag has taken the key's value. */
+            if (value == argv[i] && n > 0)
+                hide_value(value, why);
             error_text_set(why, "--%s: %.600s", flag->name, why->text);
             return FLAGS_INVALID;
         }

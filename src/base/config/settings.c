@@ -37,7 +37,7 @@ static bool read_line(char *line, const char *where, settings_set_fn *set, void 
                       where);
     char *equals = strchr(text, '=');
     if (equals == NULL)
-        return reject(why, "%s: \"%.100s\" has no '=': write name = value", where, text);
+        return reject(why, "%s: the line has no '=': write name = value", where);
     *equals = '\0';
     return set(arg, where, trim(text), trim(equals + 1), why);
 }

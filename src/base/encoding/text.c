@@ -78,15 +78,37 @@ void text_shell_word(FILE *out, const char *before, struct slice word, bool perc
     fputs(quote, out);
 }
 
+void text_shell_path(FILE *out, const char *before, const char *path)
+{
+    fputs(before, out);
+    text_shell_word(out, path[0] == '-' ? "./" : "", slice_text(path), false);
+}
+
 const char *text_shell_string(const char *word, bool is_path, char out[TEXT_SHELL_MAX])
 {
     FILE *stream = fmemopen(out, TEXT_SHELL_MAX, "w");
     if (stream == NULL)
         return "TOO_LONG";
-    text_shell_word(stream, is_path && word[0] == '-' ? "./" : "", slice_text(word), false);
+    if (is_path)
+        text_shell_path(stream, "", word);
+    else
+        text_shell_word(stream, "", slice_text(word), false);
     bool fits = fflush(stream) == 0 && !ferror(stream) && ftell(stream) < TEXT_SHELL_MAX;
     fclose(stream);
     return fits ? out : "TOO_LONG";
+}
+
+const char *text_unless_secret(const char *word)
+{
+    enum { NAME_SIZE_MAX = 24 };
+    bool has_lower = false, has_upper = false, has_space = false;
+    for (const unsigned char *c = (const unsigned char *)word; *c != '\0'; c++) {
+        has_lower |= islower(*c) != 0;
+        has_upper |= isupper(*c) && c != (const unsigned char *)word;
+        has_space |= *c <= ' ';
+    }
+    bool is_name = strlen(word) <= NAME_SIZE_MAX && !has_space && !(has_lower && has_upper);
+    return is_name ? word : "...";
 }
 
 #define LAST_SECOND_OF_9999 UINT64_C(253402300799)

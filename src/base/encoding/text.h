@@ -22,20 +22,27 @@ size_t text_printable(const unsigned char *p, size_t left);
  * there are more than `max` bytes, the rest is omitted, and "..." follows the closing quote. */
 void text_quote(FILE *out, struct slice bytes, size_t max);
 
-/* Every word that we did not choose goes through text_shell_word or one of the two macros before it
+/* Every word that we did not choose goes through text_shell_word or one of its variants before it
  * becomes part of a command that we suggest.
  *
  * Prints `before`, followed by `word` as one argument that the user can paste into a shell.  The
  * word is quoted if necessary, and the result is printable.  If `percent` is true, spaces, '%' and
  * all bytes outside printable ASCII are written as %XX. */
 void text_shell_word(FILE *out, const char *before, struct slice word, bool percent);
-/* The same for a string, as an argument of printf that is valid until the end of the enclosing
+/* The same for the name of a file, which gets "./" before a leading dash. */
+void text_shell_path(FILE *out, const char *before, const char *path);
+/* The same two for a string, as an argument of printf that is valid until the end of the enclosing
  * block.  Give its %s no precision: a word that is cut off names something else, so one that does
- * not fit becomes the placeholder TOO_LONG.  SHELL_PATH also writes "./" before a leading dash. */
+ * not fit becomes the placeholder TOO_LONG. */
 enum { TEXT_SHELL_MAX = 1024 };
 const char *text_shell_string(const char *word, bool is_path, char out[TEXT_SHELL_MAX]);
 #define SHELL_WORD(word) text_shell_string(word, false, (char[TEXT_SHELL_MAX]){ 0 })
 #define SHELL_PATH(path) text_shell_string(path, true, (char[TEXT_SHELL_MAX]){ 0 })
+
+/* Returns `word` if an error message may repeat it, because it looks like a mistyped name: short,
+ * without spaces, and not in mixed case.  Returns "..." for what may be a token or part of a key.
+ * A weak password passes, so a word in the place of a value must not be repeated at all. */
+const char *text_unless_secret(const char *word);
 
 /* The next four functions format a value into `out`, and return `out`.  Each has a macro that
  * supplies the buffer, for use as an argument of printf.  The text from such a macro is valid until

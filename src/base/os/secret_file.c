@@ -1,6 +1,7 @@
 /* secret_file.c - checks and repairs the permissions of files with secrets. */
 #include <base/os/secret_file.h>
 
+#include <base/encoding/text.h>
 #include <base/log.h>
 #include <base/os/descriptors.h>
 #include <base/os/file_user.h>
@@ -59,7 +60,8 @@ static bool protect(int fd, const char *path, const struct stat *about)
      * gave the group access on purpose, perhaps for another service. */
     if ((about->st_mode & S_IRWXO) == 0) {
         log_warn("a group has access to a file with a secret",
-                 "file=%s advice=\"unless the group needs it: chmod 600 %s\"", path, path);
+                 "file=%s advice=\"unless the group needs it: chmod 600 %s\"", path,
+                 SHELL_PATH(path));
         return true;
     }
     /* On a Kubernetes volume that is shared with the pod's group, the group keeps its access. */
@@ -86,10 +88,12 @@ static bool check_file(int fd, const char *path, bool may_protect, struct error_
     if ((about.st_mode & writable_by_others) != 0)
         return reject(why,
                       "others may write to a file with a secret; check its content, then: "
-                      "chmod %s '%s'",
-                      about.st_uid == geteuid() || geteuid() == 0 ? "600" : "640", path);
+                      "chmod %s %s",
+                      about.st_uid == geteuid() || geteuid() == 0 ? "600" : "640",
+                      SHELL_PATH(path));
     if (!may_protect || !protect(fd, path, &about))
-        return reject(why, "%s holds a secret, but others may read it: chmod 600 %s", path, path);
+        return reject(why, "%s holds a secret, but others may read it: chmod 600 %s", path,
+                      SHELL_PATH(path));
     return true;
 }
 
@@ -128,7 +132,7 @@ static bool read_secret(const char *path, bool may_protect, size_t max, char *ou
         return reject(why,
                       "cannot read %s: %s; let the group of this program's user read it: "
                       "chgrp GROUP %s && chmod 640 %s",
-                      path, strerror(errno), path, path);
+                      path, strerror(EACCES), SHELL_PATH(path), SHELL_PATH(path));
     if (fd < 0)
         return reject(why, "cannot read %s: %s", path, strerror(errno));
     bool ok = check_file(fd, path, may_protect, why) && read_open(fd, path, max, out, size, why);
@@ -224,7 +228,11 @@ void secret_output(FILE *out)
 {
     struct stat about;
     int fd = fileno(out);
-    if (fd >= 0 && fstat(fd, &about) == 0 && S_ISREG(about.st_mode))
-        /* Ignore a failure, which happens if the file belongs to another user. */
-        (void)fchmod(fd, about.st_mode & S_IRWXU);
+    if (fd < 0 || fstat(fd, &about) != 0 || !S_ISREG(about.st_mode))
+        return;
+    if (fchmod(fd, about.st_mode & S_IRWXU) != 0 && (about.st_mode & S_IROTH) != 0)
+        fprintf(stderr,
+                "holdfast: every user may read the output file, and its mode cannot be changed: "
+                "%s; as its owner, run: chmod 600 FILE\n",
+                strerror(errno));
 }

@@ -41,8 +41,9 @@ bool file_write_whole(const char *path, const void *data, size_t size, unsigned 
  * an errno value. */
 int file_sync_directory(const char *path);
 
-/* Call this before printing a secret to `out`.  If `out` is redirected to a regular file, the
- * function makes that file accessible only to its owner. */
+/* Call this before printing a secret, or the values of many keys, to `out`.  If `out` is redirected
+ * to a regular file, the function makes that file accessible only to its owner, or warns that it
+ * cannot. */
 void secret_output(FILE *out);
 
 #endif

@@ -6,6 +6,7 @@
 #include <base/config/command_line.h>
 #include <base/config/values.h>
 #include <base/encoding/json_tree.h>
+#include <base/encoding/text.h>
 #include <base/error_text.h>
 #include <base/limits.h>
 #include <base/os/secret_file.h>
@@ -87,16 +88,19 @@ static cJSON *read_permission(const char *word)
     else
         cJSON_AddStringToObject(permission, word[size] == ':' ? "prefix" : "key", rest);
     cJSON_AddStringToObject(permission, "access", access);
-    if (strcmp(rest, "*") == 0)
+    if (strcmp(rest, "*") == 0) {
         fprintf(stderr,
                 "holdfast: the * in \"%s\" is not a wildcard and matches only a literal "
                 "*; for every key write all:%s\n",
                 word, access);
-    else if (word[strlen(word) - 1] == '*')
+    } else if (word[strlen(word) - 1] == '*') {
+        char meant[TEXT_SHELL_MAX + 1];
+        snprintf(meant, sizeof meant, "%.*s:%.*s", (int)size, word, (int)strlen(rest) - 1, rest);
         fprintf(stderr,
                 "holdfast: the * in \"%s\" is not a wildcard and matches only a literal "
-                "*; for all keys with the prefix write %.*s:%.*s\n",
-                word, (int)size, word, (int)strlen(rest) - 1, rest);
+                "*; for all keys with the prefix write %s\n",
+                word, SHELL_WORD(meant));
+    }
     return permission;
 }
 
@@ -178,8 +182,8 @@ static int set_role(struct session *session, const char *path, int argc, char **
     int status =
         client_show_parsed(session, client_request(session, "PUT", path, role), print_roles);
     if (status == COMMAND_OK && !session->flags.json)
-        printf("Give it to an identity with: holdfast token create NAME --role='%s' > NAME.token\n",
-               argv[0]);
+        printf("Give it to an identity with: holdfast token create NAME --role=%s > NAME.token\n",
+               SHELL_WORD(argv[0]));
     return status;
 }
 
@@ -247,7 +251,7 @@ static int create_token(struct session *session, const char *name)
     if (flags->role == NULL)
         return usage_error("a token needs a role, as in: holdfast token create %s --role=ROLE; "
                            "holdfast role list shows the roles",
-                           name);
+                           SHELL_WORD(name));
     cJSON *token = cJSON_CreateObject();
     cJSON_AddStringToObject(token, "name", name);
     cJSON_AddItemToObject(token, "roles", names_of(flags->role));

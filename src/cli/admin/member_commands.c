@@ -5,6 +5,7 @@
 
 #include <base/config/command_line.h>
 #include <base/encoding/json_tree.h>
+#include <base/encoding/text.h>
 #include <cli/commands.h>
 #include <cli/session/output.h>
 
@@ -135,8 +136,8 @@ static void format_start_command(struct session *session, const char *raft_addr,
             join = info->members[i].raft_addr;
     bool guarded = session->connect.token != NULL || session->connect.cacert != NULL;
     snprintf(out, size,
-             "  holdfast server --id=NAME --raft-addr=%.270s --http-addr=HOST:PORT --join=%.270s%s",
-             raft_addr, join,
+             "  holdfast server --id=NAME --raft-addr=%s --http-addr=HOST:PORT --join=%s%s",
+             SHELL_WORD(raft_addr), SHELL_WORD(join),
              guarded ? " --config=FILE\nwhere FILE has the other members' keys, "
                        "certificates and auth"
                      : "");

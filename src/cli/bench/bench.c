@@ -10,6 +10,7 @@
 #include <base/limits.h>
 #include <base/os/clock.h>
 #include <base/os/random.h>
+#include <base/progress_report.h>
 #include <base/slice.h>
 #include <cli/bench/bench.h>
 #include <cli/bench/bench_load.h>
@@ -74,16 +75,17 @@ static bool on_progress(void *arg, const struct bench_result *result)
 {
     struct progress *progress = arg;
     struct histogram all = result->reads;
-    char until[32] = "";
+    char until[32] = "", text[PROGRESS_TEXT_MAX];
     if (progress_is_due(progress)) {
         histogram_merge(&all, &result->writes);
         if (progress->bench->plan.seconds != 0)
             snprintf(until, sizeof until, " of %" PRIu64, progress->bench->plan.seconds);
-        fprintf(stderr,
-                "\r%" PRIu64 "%s s  %" PRIu64 "/s  p50 %s  p99 %s  failed %" PRIu64 "\033[K",
-                (result->elapsed_us + 500000) / 1000000, until, all.count - progress->shown,
-                DURATION_TEXT(histogram_quantile(&all, 500)),
-                DURATION_TEXT(histogram_quantile(&all, 990)), result->failed);
+        snprintf(text, sizeof text,
+                 "%" PRIu64 "%s s  %" PRIu64 "/s  p50 %s  p99 %s  failed %" PRIu64,
+                 (result->elapsed_us + 500000) / 1000000, until, all.count - progress->shown,
+                 DURATION_TEXT(histogram_quantile(&all, 500)),
+                 DURATION_TEXT(histogram_quantile(&all, 990)), result->failed);
+        progress_line_print(text);
         progress->shown = all.count;
     }
     return !atomic_load(&interrupted);
@@ -145,7 +147,7 @@ static int change_keys(struct bench *bench, struct session *session, struct prog
             holdfast_result_free(result);
         }
         if (progress_is_due(progress))
-            fprintf(stderr, "\r%s keys: %" PRIu64 "\033[K", creates ? "making" : "deleting", done);
+            progress_line_show(creates ? "making keys" : "deleting keys", done, 0, "key");
     }
     return status;
 }
@@ -162,8 +164,7 @@ static int measure(struct bench *bench, struct session *session, struct progress
     if (!atomic_load(&interrupted) && !bench_run(bench, session, on_progress, progress, result))
         return COMMAND_USAGE;
     bench->interrupted = atomic_load(&interrupted);
-    if (progress->show)
-        fputs("\r\033[K", stderr);
+    progress_line_clear();
     if (result->elapsed_us == 0)
         return command_fail(COMMAND_FAILED,
                             "interrupted before the load began; there is no result");
@@ -193,8 +194,7 @@ static int run(struct bench *bench, struct session *session)
     fflush(stdout);
     if (!bench->plan.keep)
         cleanup_status = change_keys(bench, session, &progress, HOLDFAST_OP_DELETE);
-    if (progress.show)
-        fputs("\r\033[K", stderr);
+    progress_line_clear();
     if (cleanup_status != COMMAND_OK)
         bench_print_leftover_keys(stderr, bench);
     if (measured && flags->json)

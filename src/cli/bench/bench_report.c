@@ -61,17 +61,14 @@ size_t bench_buckets(const struct histogram *histogram, struct bench_bucket out[
 void bench_print_leftover_keys(FILE *out, const struct bench *bench)
 {
     const unsigned char *p = bench->prefix.data;
-    char text[3 * HOLDFAST_KEY_MAX + 1] = "";
-    /* Percent-encode the prefix, so that the printed command is safe to paste into a shell. */
-    for (size_t i = 0, n = 0; i < bench->prefix.size; i++) {
-        bool plain = isalnum(p[i]) || (p[i] != '\0' && strchr("/._-:", p[i]) != NULL);
-        n += (size_t)sprintf(text + n, plain ? "%c" : "%%%02X", p[i]);
-    }
+    bool percent = false;
+    for (size_t i = 0; i < bench->prefix.size; i++)
+        percent |= p[i] <= ' ' || p[i] > '~';
     fputs("keys may be left under ", out);
     text_quote(out, slice_of(p, bench->prefix.size), HOLDFAST_KEY_MAX);
-    fprintf(out, "; to delete %s: holdfast delete %s--prefix=%s",
-            bench->forced ? "everything under it" : "them",
-            strchr(text, '%') != NULL ? "--percent " : "", text);
+    fprintf(out, "; to delete %s: holdfast delete%s",
+            bench->forced ? "everything under it" : "them", percent ? " --percent" : "");
+    text_shell_word(out, " --prefix=", slice_of(p, bench->prefix.size), percent);
     fputc('\n', out);
 }
 

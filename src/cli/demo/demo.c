@@ -56,7 +56,7 @@ static void print_client_lines(const struct demo *demo)
     fputs("  export HOLDFAST_ENDPOINTS=localhost:", stdout);
     for (unsigned i = 0; i < demo->n_nodes; i++)
         printf("%s%u", i > 0 ? "," : "", demo->nodes[i].http_port);
-    printf("\n  %s put greeting hello\n  %s status\n", program, program);
+    printf("\n  %s put greeting hello\n  %s status\n", SHELL_PATH(program), SHELL_PATH(program));
 }
 
 static void print_lines_to_try(const struct demo *demo, unsigned leader)
@@ -84,7 +84,8 @@ static void print_lines_to_try(const struct demo *demo, unsigned leader)
            "  mdb_dump -p -s keys %s/node1/state   # a write can take 20 s to show here\n"
            "  kill -9 %d        # the leader: see which node takes over\n\n"
            "Ctrl-C stops the cluster.\n",
-           first, other, first, first, other, demo->dir, demo->dir, (int)demo->nodes[leader].pid);
+           first, other, first, first, other, SHELL_PATH(demo->dir), SHELL_PATH(demo->dir),
+           (int)demo->nodes[leader].pid);
     fflush(stdout);
 }
 

@@ -5,6 +5,7 @@
 #include <base/config/command_line.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
+#include <base/os/terminal.h>
 #include <base/slice.h>
 #include <cli/commands.h>
 #include <cli/keys/past_commands.h>
@@ -17,9 +18,11 @@
 
 static void print_value(const struct client_flags *flags, const struct holdfast_result *result)
 {
-    fwrite(result->kvs[0].value.data, 1, result->kvs[0].value.size, stdout);
+    FILE *out = flags->raw ? terminal_raw(stdout) : stdout;
+    fwrite(result->kvs[0].value.data, 1, result->kvs[0].value.size, out);
     if (!flags->raw)
         putchar('\n');
+    fflush(out);
 }
 
 int client_get(struct session *session, int argc, char **argv)

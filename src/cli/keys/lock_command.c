@@ -4,8 +4,8 @@
  * libholdfast renews the lock.  If renewals fail, the command gets SIGTERM when a quarter of the
  * lock's time to live is left, and SIGKILL before another client can acquire the lock.  These
  * signals must not be late.  So once the lock is lost, this process sends the signals before it
- * does anything that can block, such as printing a message or sending a request.  If this process is
- * killed or frozen, the command's keeper sends the SIGKILL (subprocess.h).
+ * does anything that can block, such as printing a message or sending a request.  If this process
+ * is killed or frozen, the command's keeper sends the SIGKILL (subprocess.h).
  *
  * Without a command, the process prints the fencing token and holds the lock until a signal
  * arrives. */

@@ -8,15 +8,20 @@
  *
  * The syntax is the same for command-line arguments and for lines of input.  A transaction may
  * break its lines between any two comparisons or operations.  A batch has one operation per
- * line. */
+ * line.
+ *
+ * A value that lacks its quotes falls into several words, so any unexpected word may be part of a
+ * secret.  Messages therefore give its `place`, such as "word 4 of line 2", and never the word. */
 #include <cli/txn/operations.h>
 
 #include <base/config/command_line.h>
 #include <base/config/values.h>
+#include <base/encoding/text.h>
 #include <base/error_text.h>
 #include <base/slice.h>
 #include <cli/session/output.h>
 
+#include <stdio.h>
 #include <string.h>
 
 /* ---- one operation */
@@ -34,8 +39,8 @@ static bool strip_prefix_flag(struct holdfast_op *op, char **word)
 
 /* Applies an option such as limit=10 to the list operation `op`.  `name` is the part before the =,
  * and `text` the part after it.  Prints an error and returns false if the option is invalid. */
-static bool read_list_option(struct slice name, char *text, bool percent, struct holdfast_op *op,
-                             struct holdfast_op_extras *extras)
+static bool read_list_option(struct slice name, char *text, const char *place, bool percent,
+                             struct holdfast_op *op, struct holdfast_op_extras *extras)
 {
     op->extras = extras;
     if (slice_equal(name, slice_text("match")))
@@ -44,15 +49,14 @@ static bool read_list_option(struct slice name, char *text, bool percent, struct
         return client_key(text, percent, &extras->delimiter);
     if (!slice_equal(name, slice_text("limit")))
         return print_failure(
-            "unexpected \"%.100s\": a list may end with match=, delimiter= or limit=",
-            (const char *)name.data);
+            "unexpected option after %s: a list may end with match=, delimiter= or limit=", place);
     op->value = holdfast_text(text);
     return true;
 }
 
 /* Applies an option that follows an operation, such as ttl=30s, to `op`.  Prints an error and
  * returns false if the option is invalid. */
-static bool read_option(char *word, bool percent, struct holdfast_op *op,
+static bool read_option(char *word, const char *place, bool percent, struct holdfast_op *op,
                         struct holdfast_op_extras *extras)
 {
     char *text = strchr(word, '=') + 1;
@@ -65,7 +69,7 @@ static bool read_option(char *word, bool percent, struct holdfast_op *op,
         return client_key(text, percent, &extras->to);
     }
     if (op->type == HOLDFAST_OP_LIST)
-        return read_list_option(name, text, percent, op, extras);
+        return read_list_option(name, text, place, percent, op, extras);
     if (slice_equal(name, slice_text("ttl"))) {
         op->ttl_ms = HOLDFAST_TTL_KEEP;
         if (strcmp(text, "keep") == 0 ||
@@ -87,9 +91,9 @@ static bool read_option(char *word, bool percent, struct holdfast_op *op,
         op->value = holdfast_text(text);
     } else {
         return print_failure(
-            "unexpected \"%.100s\": an operation may end with ttl= or lease=, an add with "
+            "unexpected option after %s: an operation may end with ttl= or lease=, an add with "
             "min= or max=, and a pop with to= or value=",
-            word);
+            place);
     }
     return true;
 }
@@ -97,7 +101,7 @@ static bool read_option(char *word, bool percent, struct holdfast_op *op,
 /* Parses one operation from the front of `words` into `op`, which may then point to `extras`.
  * Returns the number of words used, or prints an error and returns 0.  `where` is "in a batch" or
  * "in a transaction", for the messages. */
-static int read_operation(int n, char **words, const char *where, bool percent,
+static int read_operation(int n, char **words, const char *where, const char *place, bool percent,
                           struct holdfast_op *op, struct holdfast_op_extras *extras)
 {
     static const struct {
@@ -137,14 +141,14 @@ static int read_operation(int n, char **words, const char *where, bool percent,
             op->value = holdfast_text(words[2]);
         int taken = kinds[i].words;
         for (; taken < n && strchr(words[taken], '=') != NULL; taken++)
-            if (!read_option(words[taken], percent, op, extras))
+            if (!read_option(words[taken], place, percent, op, extras))
                 return 0;
         return taken;
     }
-    return print_failure("there is no operation \"%.100s\" %s: use set, get, delete, "
+    return print_failure("%s is not an operation %s: use set, get, delete, "
                          "delete-prefix, delete-all, add, "
                          "list, append, pop or touch",
-                         words[0], where);
+                         place, where);
 }
 
 /* ---- comparisons */
@@ -182,14 +186,13 @@ static bool has_operand(enum holdfast_aspect aspect)
            aspect != HOLDFAST_IS_LEASED && aspect != HOLDFAST_IS_UNLEASED;
 }
 
-static int refuse_comparison(const char *key)
+static int refuse_comparison(const char *place)
 {
-    return print_failure(
-        "invalid comparison for the key \"%.100s\"; write \"KEY exists\", \"KEY absent\", "
-        "\"KEY leased\", \"KEY unleased\", "
-        "or \"KEY revision = 58\" with value, revision, create_revision, version, "
-        "number or count, and one of = != lt lte gt gte",
-        key);
+    return print_failure("invalid comparison at %s; write \"KEY exists\", \"KEY absent\", "
+                         "\"KEY leased\", \"KEY unleased\", "
+                         "or \"KEY revision = 58\" with value, revision, create_revision, version, "
+                         "number or count, and one of = != lt lte gt gte",
+                         place);
 }
 
 /* Parses the numeric operand of a comparison.  The operand may be negative only for
@@ -210,7 +213,8 @@ static bool read_operand(const char *word, enum holdfast_aspect aspect, uint64_t
 
 /* Parses one comparison from the front of `words`, such as `KEY absent`, `KEY revision = 58` or
  * `each PREFIX value = x`.  Returns the number of words used, or prints an error and returns 0. */
-static int read_comparison(int n, char **words, bool percent, struct holdfast_comparison *out)
+static int read_comparison(int n, char **words, const char *place, bool percent,
+                           struct holdfast_comparison *out)
 {
     enum holdfast_aspect aspect;
     /* Skip the optional "and" that joins two comparisons.  But a key may be named "and" too.
@@ -218,7 +222,7 @@ static int read_comparison(int n, char **words, bool percent, struct holdfast_co
      * "revision". */
     bool is_conjunction = strcmp(words[0], "and") == 0 && n > 1 && !read_aspect(words[1], &aspect);
     if (is_conjunction) {
-        int rest = read_comparison(n - 1, words + 1, percent, out);
+        int rest = read_comparison(n - 1, words + 1, place, percent, out);
         return rest > 0 ? rest + 1 : 0;
     }
     enum { KEY, ASPECT, RELATION, OPERAND };
@@ -228,18 +232,19 @@ static int read_comparison(int n, char **words, bool percent, struct holdfast_co
     int n_parts = n - skipped;
     memset(out, 0, sizeof *out);
     if (n_parts <= ASPECT || !read_aspect(parts[ASPECT], &out->aspect))
-        return refuse_comparison(parts[KEY]);
+        return refuse_comparison(place);
     out->is_prefix = has_each || out->aspect == HOLDFAST_HAS_COUNT;
     int last_part = ASPECT;
     if (has_operand(out->aspect)) {
         last_part = OPERAND;
         if (n_parts <= OPERAND || !read_relation(parts[RELATION], &out->relation))
-            return refuse_comparison(parts[KEY]);
+            return refuse_comparison(place);
         if (out->aspect == HOLDFAST_HAS_VALUE)
             out->value = holdfast_text(parts[OPERAND]);
         else if (!read_operand(parts[OPERAND], out->aspect, &out->number))
-            return print_failure("\"%.100s\" is not a number and cannot be compared with a %s",
-                                 parts[OPERAND], parts[ASPECT]);
+            return print_failure(
+                "the operand after %s is not a number and cannot be compared with a %s", place,
+                parts[ASPECT]);
     }
     if (!client_key(parts[KEY], percent, &out->key))
         return 0;
@@ -263,21 +268,32 @@ static bool take_section(struct operations *all, const char *word)
     return false;
 }
 
-static int add_one(struct operations *all, int n, char **words)
+enum { PLACE_MAX = 64 };
+
+static const char *place_of(const struct operations *all, int index, char out[PLACE_MAX])
+{
+    if (all->line == 0)
+        snprintf(out, PLACE_MAX, "word %d", index + 1);
+    else
+        snprintf(out, PLACE_MAX, "word %d of line %zu", index + 1, all->line);
+    return out;
+}
+
+static int add_one(struct operations *all, int n, char **words, const char *place)
 {
     size_t n_ops = all->n[THEN] + all->n[ELSE];
     if (all->section == NONE)
-        return print_failure("a transaction begins with \"if\" or \"then\", not with \"%.100s\"",
-                             words[0]);
+        return print_failure("a transaction begins with \"if\" or \"then\", not with \"%s\"",
+                             text_unless_secret(words[0]));
     if (all->n[IF] + n_ops == BATCH_OPS_MAX)
         return print_failure(all->is_txn ? "a transaction has at most %d comparisons and operations"
                                          : "a batch has at most %d operations",
                              BATCH_OPS_MAX);
     const char *where = all->is_txn ? "in a transaction" : "in a batch";
-    int taken =
-        all->section == IF
-            ? read_comparison(n, words, all->percent, &all->comparisons[all->n[IF]])
-            : read_operation(n, words, where, all->percent, &all->ops[n_ops], &all->extras[n_ops]);
+    int taken = all->section == IF
+                    ? read_comparison(n, words, place, all->percent, &all->comparisons[all->n[IF]])
+                    : read_operation(n, words, where, place, all->percent, &all->ops[n_ops],
+                                     &all->extras[n_ops]);
     if (taken > 0)
         all->n[all->section]++;
     return taken;
@@ -285,13 +301,18 @@ static int add_one(struct operations *all, int n, char **words)
 
 bool operations_add(struct operations *all, int n, char **words, bool is_line)
 {
+    char place[PLACE_MAX];
     size_t before[SECTIONS];
     enum section section = all->section;
     memcpy(before, all->n, sizeof before);
     for (int i = 0, taken; i < n; i += taken) {
-        taken = all->is_txn && take_section(all, words[i]) ? 1 : add_one(all, n - i, words + i);
+        taken = all->is_txn && take_section(all, words[i])
+                    ? 1
+                    : add_one(all, n - i, words + i, place_of(all, i, place));
         if (taken > 0 && taken < n && is_line && !all->is_txn)
-            taken = print_failure("one operation per line: unexpected \"%.100s\"", words[taken]);
+            taken = print_failure(
+                "one operation per line: unexpected %s; a value with spaces needs quotes",
+                place_of(all, taken, place));
         if (taken == 0) {
             memcpy(all->n, before, sizeof before);
             all->section = section;

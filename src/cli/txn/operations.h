@@ -13,6 +13,7 @@ enum section { NONE, IF, THEN, ELSE, SECTIONS };
 struct operations {
     bool is_txn, percent;
     enum section section; /* The section that the next comparison or operation belongs to. */
+    size_t line; /* The number of the current line of input, for messages.  0 for arguments. */
     size_t n[SECTIONS];
     struct holdfast_comparison comparisons[BATCH_OPS_MAX];
     /* The n[THEN] operations of the THEN branch come first, and those of the ELSE branch follow. */

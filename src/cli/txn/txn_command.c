@@ -5,6 +5,7 @@
 #include <base/config/command_line.h>
 #include <base/error_text.h>
 #include <base/limits.h>
+#include <base/os/secret_file.h>
 #include <cli/commands.h>
 #include <cli/session/client_flags.h>
 #include <cli/session/output.h>
@@ -129,6 +130,9 @@ static int show(struct session *session, bool is_txn, struct holdfast_result *re
 {
     bool failed =
         result->error == HOLDFAST_OK && ((is_txn && !result->succeeded) || popped_nothing(result));
+    for (size_t i = 0; i < result->n_ops; i++)
+        if (result->ops[i].type == HOLDFAST_OP_LIST)
+            secret_output(stdout);
     int status = client_show(session, result, is_txn ? print_txn : print_ops);
     return failed ? COMMAND_FAILED : status;
 }
@@ -170,6 +174,7 @@ static bool add_line(struct operations *all, char *line)
     char *words[WORDS_MAX];
     struct error_text why;
     int n = words_split(line, words, WORDS_MAX, &why);
+    all->line++;
     return n < 0 ? print_failure("%s", why.text) : operations_add(all, n, words, true);
 }
 

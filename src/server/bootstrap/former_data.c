@@ -18,6 +18,7 @@
  * should not take the place of a node that has data on disk. */
 #include <server/bootstrap/former_data.h>
 
+#include <base/encoding/text.h>
 #include <base/limits.h>
 #include <base/panic.h>
 #include <server/directory/directory_advice.h>
@@ -271,7 +272,7 @@ static char *remove_command(const char *path)
     FILE *out = open_memstream(&command, &size);
     require_memory(out != NULL);
     fputs("rm", out);
-    server_print_word(out, path);
+    text_shell_path(out, " ", path);
     fclose(out);
     return command;
 }

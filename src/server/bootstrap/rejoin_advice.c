@@ -15,6 +15,7 @@
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/panic.h>
+#include <base/slice.h>
 #include <node/node.h>
 #include <server/bootstrap/join.h>
 #include <server/directory/directory_advice.h>
@@ -74,9 +75,9 @@ static void print_server_command(FILE *out, const struct process *process,
         /* The value may be a separate word, as in `--id n1`. */
         bool has_separate_value = flag->argument != NULL && value == NULL;
         if ((flag->groups & OPTION_BOOTSTRAP) == 0) {
-            server_print_word(out, process->argv[i]);
+            text_shell_word(out, " ", slice_text(process->argv[i]), false);
             if (has_separate_value)
-                server_print_word(out, process->argv[i + 1]);
+                text_shell_word(out, " ", slice_text(process->argv[i + 1]), false);
         }
         if (has_separate_value)
             i++;
@@ -97,7 +98,7 @@ static void print_edit_command(FILE *out, const char *config, struct cluster_ent
     fputs(" -e '/^[[:blank:]]*(peers|join|replace|discover|expect|dns-server|bootstrap-marker)"
           "[[:blank:]]*=/d'",
           out);
-    server_print_word(out, config);
+    text_shell_path(out, " ", config);
 }
 
 /* Returns a shell command that runs `before`, and then starts this node with the options of
@@ -122,7 +123,7 @@ static char *start_command(const struct process *process, char *before, struct c
     free(before);
     if (is_service) {
         fputs("systemctl restart", out);
-        server_print_word(out, unit);
+        text_shell_word(out, " ", slice_text(unit), false);
     } else {
         print_server_command(out, process, entry);
     }

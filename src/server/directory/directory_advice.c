@@ -10,6 +10,7 @@
 #include <base/encoding/text.h>
 #include <base/os/clock.h>
 #include <base/panic.h>
+#include <base/slice.h>
 #include <server/directory/mount_check.h>
 #include <storage/datadir/directory_facts.h>
 
@@ -18,25 +19,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
-
-void server_print_word(FILE *out, const char *word)
-{
-    static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
-                                "-_=.,:/@%+[]";
-    fputc(' ', out);
-    if (word[0] != '\0' && word[strspn(word, plain)] == '\0') {
-        fputs(word, out);
-        return;
-    }
-    fputc('\'', out);
-    for (; *word != '\0'; word++) {
-        if (*word == '\'')
-            fputs("'\\''", out);
-        else
-            fputc(*word, out);
-    }
-    fputc('\'', out);
-}
 
 /* ---- commands */
 
@@ -73,20 +55,20 @@ static char *move_command(const char *path,
     if (server_is_movable(path)) {
         choose_target(path, aside);
         fputs("mv -T", out);
-        server_print_word(out, path);
+        text_shell_path(out, " ", path);
     } else {
         snprintf(inner, sizeof inner, "%s/node", path);
         choose_target(inner, aside);
         fputs("mkdir", out);
-        server_print_word(out, aside);
+        text_shell_path(out, " ", aside);
         fputs(" && mv", out);
         for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
             snprintf(inner, sizeof inner, "%s/%s", path, parts[i]);
             if (access(inner, F_OK) == 0)
-                server_print_word(out, inner);
+                text_shell_path(out, " ", inner);
         }
     }
-    server_print_word(out, aside);
+    text_shell_path(out, " ", aside);
     fclose(out);
     return text;
 }
@@ -110,8 +92,8 @@ char *server_remote_aside_command(const char *path)
     require_memory(out != NULL);
     snprintf(aside, sizeof aside, "%s.old%" PRIu64, path, clock_wall_ms() / 1000);
     fputs("mv -T", out);
-    server_print_word(out, path);
-    server_print_word(out, aside);
+    text_shell_path(out, " ", path);
+    text_shell_path(out, " ", aside);
     fclose(out);
     return text;
 }
@@ -125,9 +107,9 @@ char *server_tool_command(const char *tool, const char *path)
     snprintf(parent, sizeof parent, "%s", path);
     snprintf(name, sizeof name, "%s", path);
     fprintf(out, "holdfast %s --data-dir", tool);
-    server_print_word(out, dirname(parent));
+    text_shell_path(out, " ", dirname(parent));
     fputs(" --id", out);
-    server_print_word(out, basename(name));
+    text_shell_word(out, " ", slice_text(basename(name)), false);
     fclose(out);
     return text;
 }

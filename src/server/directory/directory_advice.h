@@ -16,8 +16,6 @@ enum { DATA_PATH_MAX = OPTION_PATH_MAX + NODE_NAME_MAX + 2, ASIDE_PATH_MAX = DAT
 /* Writes the path of the node's own data directory to `out`: DIR/NAME for --data-dir=DIR
  * --id=NAME. */
 void server_data_path(const struct options *options, char *out, size_t size);
-/* Prints a space and then `word`, in quotes if a shell would need them. */
-void server_print_word(FILE *out, const char *word);
 
 enum { PEER_LIST_MAX = MEMBERS_MAX * (ADDRESS_MAX + 1) };
 

@@ -7,6 +7,7 @@
  * look in /etc/fstab for a disk that belongs there and is not mounted. */
 #include <server/directory/mount_check.h>
 
+#include <base/encoding/text.h>
 #include <server/directory/directory_advice.h>
 #include <server/process.h>
 
@@ -77,8 +78,8 @@ bool server_check_mounts(const struct process *process, struct error_text *why)
     return !is_missing ||
            reject(why,
                   "the data directory is on a disk that /etc/fstab lists, but that is not mounted; "
-                  "choose another --data-dir, or run: mount '%.300s'",
-                  folder);
+                  "choose another --data-dir, or run: mount %s",
+                  SHELL_PATH(folder));
 }
 
 bool server_is_movable(const char *path)

@@ -37,7 +37,7 @@ static bool set_option(struct options *out, const char *where, const char *name,
             return reject(why, "%.200s: etcd's %.60s: %s", where, name, advice);
         const char *nearest = flags_nearest(options_table, 0, name);
         if (nearest == NULL)
-            return reject(why, "%.200s: there is no option %.60s", where, name);
+            return reject(why, "%.200s: there is no option %.60s", where, text_unless_secret(name));
         return reject(why, "%.200s: there is no option %.60s; did you mean %s?", where, name,
                       nearest);
     }

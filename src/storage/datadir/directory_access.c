@@ -13,6 +13,7 @@
 #include <storage/datadir/directory_access.h>
 
 #include <base/blob.h>
+#include <base/encoding/text.h>
 #include <base/log.h>
 #include <base/os/file_user.h>
 #include <base/panic.h>
@@ -231,8 +232,8 @@ enum err data_directory_act_as_owner(const char *path, struct error_text *why)
     if (!S_ISLNK(owner.st_mode) && !walk(AT_FDCWD, path, 1, is_open_to_owner, &owner))
         return storage_fail(why, ERR_FOREIGN,
                             "the data directory %.150s belongs to the user %s, but root owns files "
-                            "in it; if you trust that user: chown -R %s '%.150s'",
-                            path, name, name, path);
+                            "in it; if you trust that user: chown -R %s %s",
+                            path, name, SHELL_WORD(name), SHELL_PATH(path));
     /* After a plain `chown USER`, the directory's group is still root.  This process must not keep
      * that group's rights while it acts as the user, so it takes the group `nogroup` instead. */
     if (!file_user_set(owner.st_uid, owner.st_gid != 0 ? owner.st_gid : NO_GROUP, path))
@@ -256,13 +257,14 @@ enum err directory_protect(const char *path, struct error_text *why)
     if (!is_ours && access(path, W_OK) != 0)
         return storage_fail(why, ERR_FOREIGN,
                             "the data directory %.150s belongs to the user %.32s; start this node "
-                            "as that user, or give it the directory: chown -R %.32s '%.150s'",
-                            path, user_name(top.st_uid, owner), user_name(geteuid(), self), path);
+                            "as that user, or give it the directory: chown -R %s %s",
+                            path, user_name(top.st_uid, owner),
+                            SHELL_WORD(user_name(geteuid(), self)), SHELL_PATH(path));
     if ((top.st_mode & S_IWOTH) != 0 && !walk(AT_FDCWD, path, 1, has_trusted_owner, &top))
         return storage_fail(why, ERR_FOREIGN,
                             "every user can write to the data directory %.150s, and another user "
-                            "owns files in it; if you trust them: chown -R %.32s '%.150s'",
-                            path, user_name(geteuid(), self), path);
+                            "owns files in it; if you trust them: chown -R %s %s",
+                            path, SHELL_WORD(user_name(geteuid(), self)), SHELL_PATH(path));
     if (!is_ours)
         log_warn("the data directory belongs to another user", "path=%s owner=%s", path,
                  user_name(top.st_uid, owner));
@@ -272,6 +274,7 @@ enum err directory_protect(const char *path, struct error_text *why)
         log_warn("removed other users' access to the data directory", "path=%s", path);
     else if (!walk(AT_FDCWD, path, 1, remove_world_access, &top) || (top.st_mode & S_IWOTH) != 0)
         log_warn("cannot remove other users' access to the data directory; new files are private",
-                 "advice=\"as root: chown -R %s '%s'\"", user_name(geteuid(), self), path);
+                 "advice=\"as root: chown -R %s %s\"", SHELL_WORD(user_name(geteuid(), self)),
+                 SHELL_PATH(path));
     return OK;
 }

@@ -244,7 +244,7 @@ int cert_init(const struct cert_options *options, const char *dir)
     if (!make_authority(options, crt, key, &why))
         return usage_error("%s", why.text);
     if (strcmp(dir, ".") != 0)
-        snprintf(where, sizeof where, " --dir=%s", dir);
+        snprintf(where, sizeof where, " --dir=%s", SHELL_WORD(dir));
     if (options->renew) {
         printf("%s: the same authority with a new expiry date; copy it to every node and client\n",
                crt);
@@ -355,12 +355,13 @@ int cert_issue(const struct cert_options *options, int argc, char **argv)
     if (options->renew)
         printf("\nCopy %s over the old certificate; nodes reload it automatically.\n", crt);
     else if (names.is_for_node)
-        printf("\nFor a node: holdfast server --tls-cert=%s --tls-key=%s ...\n", crt, key);
+        printf("\nFor a node: holdfast server --tls-cert=%s --tls-key=%s ...\n", SHELL_WORD(crt),
+               SHELL_WORD(key));
     else
         printf("\nFor a client of nodes with --tls-client-ca=%s: holdfast status --cacert=%s "
                "--cert=%s --key=%s\n"
                "For a node, add the names and addresses by which it is reached.\n",
-               ca, ca, crt, key);
+               SHELL_WORD(ca), SHELL_WORD(ca), SHELL_WORD(crt), SHELL_WORD(key));
     return COMMAND_OK;
 }
 
@@ -448,6 +449,6 @@ int cert_revoke(const struct cert_options *options, const char *name)
     printf("%s: %s is revoked.  Copy this list to the nodes and set:\n"
            "  --tls-client-crl=%s for clients, --peer-crl=%s for nodes\n"
            "Delete %s and its key before you issue another certificate to this name.\n",
-           crl, name, crl, crl, crt);
+           crl, name, SHELL_WORD(crl), SHELL_WORD(crl), crt);
     return COMMAND_OK;
 }

@@ -128,7 +128,7 @@ static int check_etcd(struct etcd *etcd, uint64_t revision)
         fprintf(stderr,
                 "holdfast: etcd must have no keys; if they are from an earlier --back, "
                 "delete them with: etcdctl --endpoints=%s del \"\" --from-key\n",
-                etcd->url);
+                SHELL_WORD(etcd->url));
     else
         fprintf(stderr,
                 "holdfast: etcd must have no keys, and a revision of at least %" PRIu64

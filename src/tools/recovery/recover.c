@@ -149,13 +149,14 @@ static void advise_export(const char *path, const char *name)
     if (directory_scan(path, &scan, &why) != OK || !scan.state)
         return;
     char *retire = server_retire_command(path);
+    const char *word = SHELL_WORD(name);
     char *export = server_tool_command("inspect state --export", path);
     fprintf(stderr,
             "To save the keys that are still sound, first run `(umask 077; set -C; %s >./%s.keys)`."
             "\nThen run `%s`, start the node, and run "
             "`holdfast import --partial ./%s.keys && mv ./%s.keys ./%s.imported`.\n"
             "That saves no users, roles or tokens, and no writes that were only in the log.\n",
-            export, name, retire, name, name, name);
+            export, word, retire, word, word, word);
     free(export);
     free(retire);
 }

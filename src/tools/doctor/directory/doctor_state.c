@@ -104,7 +104,7 @@ static char *repair_advice(const char *path)
     FILE *out = open_memstream(&advice, &size);
     require_memory(out != NULL);
     if (data_directory_check_due(path) != CHECK_REQUESTED) {
-        text_shell_word(out, "run `touch ", slice_text(path), false);
+        text_shell_path(out, "run `touch ", path);
         fputs("/" CHECK_FILE "`, and ", out);
     }
     fputs("restart the node: it repairs itself from another member", out);
