@@ -209,11 +209,13 @@ static int open_target(struct target *target, const char *file, bool force)
     struct error_text why;
     struct stat found;
     target->fd = STDOUT_FILENO;
-    if (strcmp(file, "-") == 0)
-        return isatty(STDOUT_FILENO)
-                   ? usage_error(
-                         "cannot write a backup to a terminal: name a file, or redirect the output")
-                   : COMMAND_OK;
+    if (strcmp(file, "-") == 0) {
+        if (isatty(STDOUT_FILENO))
+            return usage_error(
+                "cannot write a backup to a terminal: name a file, or redirect the output");
+        secret_output(stdout);
+        return COMMAND_OK;
+    }
     if (strpbrk(file, "\n\\") != NULL || strlen(file) > SUMS_PATH_MAX - 32)
         return usage_error("the file name is too long, or contains a backslash or a line break");
     if (!check_names(file, &why))

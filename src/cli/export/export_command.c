@@ -16,6 +16,7 @@
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/limits.h>
+#include <base/os/secret_file.h>
 #include <base/pattern.h>
 #include <base/progress_report.h>
 #include <base/slice.h>
@@ -211,6 +212,7 @@ int client_export(struct session *session, int argc, char **argv)
                            PATTERN_SIZE_MAX);
     if (flags->run != 0 && flags->backup == NULL)
         return usage_error("--run needs --backup");
+    secret_output(stdout);
     struct export_writer writer = { .out = stdout, .sums = checksums_new() };
     int status = flags->backup != NULL ? export_backup(flags, &range, &writer)
                                        : export_cluster(session, range, &writer);

@@ -2,6 +2,7 @@
  * columns on a terminal, and lines of JSON otherwise.  Once the watch has connected, it waits out
  * any outage of the cluster and then resumes. */
 #include <base/config/command_line.h>
+#include <base/os/secret_file.h>
 #include <cli/commands.h>
 #include <cli/keys/kv_commands.h>
 #include <cli/session/client_flags.h>
@@ -99,6 +100,7 @@ int client_watch(struct session *session, int argc, char **argv)
     else
         watch.prefix = range.prefix;
     watch.match = range.match;
+    secret_output(stdout);
     struct closed_pipe_monitor monitor;
     closed_pipe_monitor_begin(&monitor);
     struct holdfast_result *result = watch_on(session, &watch);

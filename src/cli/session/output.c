@@ -10,6 +10,7 @@
 #include <base/encoding/percent.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
+#include <base/os/secret_file.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <tools/connect.h>
@@ -253,6 +254,8 @@ bool pager_next(struct session *session, struct pager *pager)
     bool output_failed = last != NULL && (fflush(stdout) != 0 || ferror(stdout));
     if (output_failed)
         return false;
+    if (last == NULL && !session->flags.keys_only)
+        secret_output(stdout);
     uint32_t wanted = limit - pager->count <= PAGE_KEYS_MAX ? (uint32_t)(limit - pager->count) : 0;
     if (pager->range != NULL) {
         pager->range->limit = wanted;

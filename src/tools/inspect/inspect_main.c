@@ -5,6 +5,7 @@
 #include <base/config/flags.h>
 #include <base/encoding/percent.h>
 #include <base/encoding/text.h>
+#include <base/os/secret_file.h>
 #include <base/slice.h>
 #include <tools/inspect/inspect.h>
 #include <tools/inspect/inspect_log.h>
@@ -91,11 +92,10 @@ static bool check(struct command_options *options, const char *what)
 
 static int run(struct inspect *inspect, const char *what)
 {
-    if (strcmp(what, "log") == 0)
-        return inspect_log(inspect);
-    if (strcmp(what, "state") == 0)
-        return inspect_state(inspect);
-    return inspect_meta(inspect);
+    if (strcmp(what, "meta") == 0)
+        return inspect_meta(inspect);
+    secret_output(stdout);
+    return strcmp(what, "log") == 0 ? inspect_log(inspect) : inspect_state(inspect);
 }
 
 int inspect_command(int argc, char **argv)
