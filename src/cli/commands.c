@@ -13,7 +13,8 @@ const struct client_command client_commands[] = {
       .run = client_get },
     { "put", "KEY VALUE|-",
       "set the value of a key; with - as the value, read it from standard input",
-      FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_PUT, 2, 2, .run = client_put },
+      FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_PUT, 2, 2, .run = client_put,
+      .takes_values = true },
     { "touch", "KEY --ttl=DURATION", "restart a key's time to live, or give it one",
       FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_TOUCH, 1, 1, .run = client_touch },
     { "delete", "KEY | --prefix=PREFIX | --all", "delete a key, or all keys with a prefix",
@@ -38,11 +39,13 @@ const struct client_command client_commands[] = {
       "pop PREFIX [to=CLAIMS ttl=DURATION] | touch KEY ttl=DURATION]...",
       "apply several operations atomically, from arguments or standard input",
       FLAG_WRITE | FLAG_WAIT | FLAG_PERCENT | FLAG_FILE, 0, WORDS_MAX, .run = client_batch,
+      .takes_values = true,
       .examples = "  holdfast batch set a 1 set b 2 delete c\n"
                   "  holdfast batch add visits 1 get a" },
     { "txn", "[if COMPARISON...] [then OPERATION...] [else OPERATION...]",
       "compare keys, then atomically apply one of two lists of operations",
       FLAG_WRITE | FLAG_WAIT | FLAG_PERCENT | FLAG_FILE, 0, WORDS_MAX, .run = client_txn,
+      .takes_values = true,
       .examples = "  holdfast txn if owner absent then set owner alice else get owner\n"
                   "  holdfast txn if owner value = alice then delete owner\n"
                   "  holdfast txn if slots/ count lt 3 then append slots/ alice ttl=30s" },

@@ -2,8 +2,11 @@
  * On a terminal, libedit provides line editing, a history and completion.  Otherwise the lines are
  * read from standard input as a script. */
 #include <base/config/command_line.h>
+#include <base/encoding/text.h>
 #include <base/error_text.h>
 #include <base/os/secret_file.h>
+#include <base/os/terminal.h>
+#include <base/panic.h>
 #include <cli/commands.h>
 #include <cli/session/output.h>
 #include <cli/session/session.h>
@@ -12,6 +15,7 @@
 
 #include <editline/readline.h>
 #include <fcntl.h>
+#include <histedit.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,7 +33,7 @@ static struct holdfast_result *completion_keys;
 /* ---- history */
 
 /* Writes the name of the history file to `path`, and creates the file if necessary.  Returns false
- * if it cannot be used.  Commands may contain secret values, so only the file's owner may read
+ * if it cannot be used.  Commands contain the names of keys, so only the file's owner may read
  * it. */
 static bool history_path(char *path, size_t size)
 {
@@ -57,15 +61,28 @@ static void history_begin(void)
         read_history(path);
 }
 
-static void history_keep(const char *line)
+/* Lets the cursor keys recall the line in this session. */
+static void history_recall(const char *line)
+{
+    HIST_ENTRY *last = history_length > 0 ? history_get(history_base + history_length - 1) : NULL;
+    if (last == NULL || strcmp(last->line, line) != 0)
+        add_history(line);
+}
+
+/* Adds the line to the file.  write_history would also write the lines that are only recalled. */
+static void history_store(const char *line)
 {
     char path[1024];
-    HIST_ENTRY *last = history_length > 0 ? history_get(history_base + history_length - 1) : NULL;
-    if (line[strspn(line, " \t")] == '\0' || (last != NULL && strcmp(last->line, line) == 0))
+    HistEvent event;
+    History *stored = history_path(path, sizeof path) ? history_init() : NULL;
+    if (stored == NULL)
         return;
-    add_history(line);
-    if (history_path(path, sizeof path))
-        write_history(path);
+    history(stored, &event, H_SETSIZE, HISTORY_LINES_MAX);
+    history(stored, &event, H_SETUNIQUE, 1);
+    history(stored, &event, H_LOAD, path);
+    history(stored, &event, H_ENTER, line);
+    history(stored, &event, H_SAVE, path);
+    history_end(stored);
 }
 
 /* ---- completion */
@@ -121,7 +138,8 @@ static char *next_key(const char *text, int state)
         const char *p = key.data;
         bool plain = true;
         for (size_t i = 0; i < key.size && plain; i++)
-            plain = p[i] > ' ' && p[i] != 0x7f && strchr("\"'\\#", p[i]) == NULL;
+            plain = (unsigned char)p[i] > ' ' && (unsigned char)p[i] <= '~' &&
+                    strchr("\"'\\#", p[i]) == NULL;
         if (!plain)
             continue;
         rl_completion_append_character = at < n_kvs ? ' ' : '\0';
@@ -200,9 +218,10 @@ static void print_help(struct session *session, char *name)
          "Quote arguments that contain spaces: put greeting \"hello world\".");
 }
 
-/* Runs one line of input, and stores its exit status in *status.  Returns false if the line ends
- * the session. */
-static bool run_line(struct session *session, char *line, int *status)
+/* Runs one line of input, and stores its exit status in *status.  Sets *may_store if the line is
+ * known to contain no value; a line with a mistake may contain anything.  Returns false if the line
+ * ends the session. */
+static bool run_line(struct session *session, char *line, int *status, bool *may_store)
 {
     static char *words[WORDS_MAX + 1];
     struct error_text why;
@@ -222,10 +241,28 @@ static bool run_line(struct session *session, char *line, int *status)
     if (meant != NULL)
         *status = usage_error("there is no command \"%.100s\" here; use: %s", words[0], meant);
     else if (command == NULL)
-        *status = usage_error("there is no command \"%.100s\" here; see: help", words[0]);
+        *status = usage_error("there is no command \"%.100s\" here; see: help",
+                              text_unless_secret(words[0]));
     else
         *status = client_command_run(session, command, n, words);
+    *may_store = command != NULL && !command->takes_values && *status != COMMAND_USAGE;
     return true;
+}
+
+/* Like run_line, but also keeps the history.  As in bash, a line that begins with a space is left
+ * out. */
+static bool run_and_remember(struct session *session, const char *line, int *status)
+{
+    bool remembers = session->interactive && strchr(" \t", line[0]) == NULL, may_store = false;
+    char *words = strdup(line);
+    require_memory(words != NULL);
+    if (remembers)
+        history_recall(line);
+    bool open = run_line(session, words, status, &may_store);
+    if (remembers && may_store)
+        history_store(line);
+    free(words);
+    return open;
 }
 
 static void greet(struct session *session)
@@ -252,6 +289,7 @@ int client_shell(struct session *session, int argc, char **argv)
     session->next_line = session->interactive ? terminal_line : script_line;
     completing = session;
     if (session->interactive) {
+        rl_outstream = terminal_raw(stdout);
         rl_readline_name = "holdfast";
         rl_attempted_completion_function = complete;
         rl_completer_word_break_characters = " \t";
@@ -267,9 +305,7 @@ int client_shell(struct session *session, int argc, char **argv)
         char *line = session->next_line(session, prompt);
         if (line == NULL)
             break;
-        if (session->interactive)
-            history_keep(line);
-        open = run_line(session, line, &status);
+        open = run_and_remember(session, line, &status);
         free(line);
         /* Flush after each line, because a program that drives the shell through a pipe waits for
          * the output. */

@@ -141,17 +141,29 @@ TEST(the_prompt_shows_the_node_and_then_the_leader)
     ck_assert_int_eq(wait_for_end(), 0);
 }
 
-TEST(the_history_is_saved_in_a_private_file)
+TEST(the_history_is_saved_without_values_in_a_private_file)
 {
     struct stat stat_of;
     char text[256] = "";
+    static const char *const lines[][2] = {
+        { "get kept\n", "first" },          { " get secret\n", "second" },
+        { "put k secret\n", "revision 3" }, { "pu k secret\n", "there is no command" },
+        { "get k secret\n", "get takes" },  { "batch set k my secret\n", "not an operation" },
+        { "\033[A\n", "not an operation" }, /* Cursor up: this session has the line. */
+    };
     respond_to_greeting();
+    fake_respond(fake, 200, NULL, "{\"key\":\"kept\",\"value\":\"first\",\"revision\":1}");
+    fake_respond(fake, 200, NULL, "{\"key\":\"secret\",\"value\":\"second\",\"revision\":2}");
+    fake_respond(fake, 200, NULL, "{\"key\":\"k\",\"revision\":3}");
     respond_to_greeting();
+    fake_respond(fake, 200, NULL, "{\"key\":\"kept\",\"value\":\"again\",\"revision\":4}");
     start_shell();
     expect("> ");
-    type("nonsense one\n");
-    expect("there is no command \"nonsense\"");
-    expect("> ");
+    for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
+        type(lines[i][0]);
+        expect(lines[i][1]);
+        expect("> ");
+    }
     type_end();
     ck_assert_int_eq(wait_for_end(), 0);
     close(terminal);
@@ -161,12 +173,14 @@ TEST(the_history_is_saved_in_a_private_file)
     ck_assert_ptr_nonnull(file);
     ck_assert_uint_gt(fread(text, 1, sizeof text - 1, file), 0);
     fclose(file);
-    ck_assert_ptr_nonnull(strstr(text, "nonsense"));
+    ck_assert_ptr_nonnull(strstr(text, "kept"));
+    ck_assert_ptr_null(strstr(text, "secret"));
 
     start_shell(); /* and the next session has them */
     expect("> ");
     type("\033[A\n"); /* cursor up */
-    expect("there is no command \"nonsense\"");
+    expect("again");
+    ck_assert_ptr_nonnull(strstr(fake_request(fake, 5).target, "/kv/kept?"));
     expect("> ");
     type("quit\n");
     ck_assert_int_eq(wait_for_end(), 0);

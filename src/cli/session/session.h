@@ -43,6 +43,7 @@ struct client_command {
     const char *examples;
     /* A line of help text about an exit status that only this command has, or NULL. */
     const char *extra_exit_status;
+    bool takes_values; /* Its arguments may be secret, so the shell's history file omits them. */
 };
 
 /* Returns the entry of `commands` with this name, or NULL if there is none. */
