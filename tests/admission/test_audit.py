@@ -268,6 +268,12 @@ class Audit(SharedCluster):
         lock = expect_status(self.send(ROOT, "POST", "/locks/granted"), 200)
         self.expect(lock="granted", lease=lock["lease"])
 
+    def test_an_undo_is_logged_with_its_revision(self):
+        revision = expect_status(self.send(ROOT, "PUT", "/kv/undone", {"value": SECRET}), 200)["revision"]
+        self.expect(key="undone")
+        expect_status(self.send(ROOT, "POST", "/revert", {"key": "undone", "undo": revision}), 200)
+        self.expect(key="undone", undo=revision)
+
     def test_a_refused_transaction_names_its_reads_and_the_missing_permission(self):
         gets = [{"type": "get", "key": f"own/{i}"} for i in range(8)]
         expect_status(

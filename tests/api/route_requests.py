@@ -87,7 +87,6 @@ REST = {
         lambda f: for_all_keys(body(operations=bounded_and_claiming())),
     ],
     "txn": [
-        lambda f: for_all_keys(body(then=[SET])),
         lambda f: repeatable(body(**{"if": [{"key": "a", "exists": False}], "then": [SET]})),
         lambda f: body(
             **{
@@ -111,6 +110,7 @@ REST = {
             **body(then=[{"type": "get", "key": "a", "if_revision": 1, "if_match": "*", "if_none_match": "*"}]),
             "expect": 400,
         },
+        lambda f: for_all_keys(body(then=[SET])),
     ],
     "watch": [
         long_poll,
@@ -153,7 +153,6 @@ REST = {
     "finalizeUpgrade": [plain],
     "getRole": [lambda f: {"path": {"role": "guest"}}],
     "putRole": [
-        lambda f: {"path": {"role": "same"}, **body(role="same", permissions=[{"all": True, "access": "read"}])},
         lambda f: repeatable(
             {
                 "path": {"role": fresh()},
@@ -168,7 +167,8 @@ REST = {
                     ]
                 ),
             }
-        )
+        ),
+        lambda f: {"path": {"role": fresh()}, **body(permissions=[{"all": True, "access": "read"}])},
     ],
     "deleteRole": [lambda f: repeatable({"path": {"role": f.role()}})],
     "createToken": [lambda f: repeatable(body(name=fresh(), roles=["guest"]))],

@@ -689,10 +689,9 @@ TEST(a_role_is_printed_in_the_syntax_that_sets_it)
 
 TEST(an_undo_at_a_node_of_the_last_release_names_the_plain_revert)
 {
-    fake_respond(fake, 400, NULL,
-                 "{\"error\":{\"code\":\"bad_request\",\"message\":\"unknown member\"}}");
+    fake_respond(fake, 400, NULL, ERROR("bad_request", "false", "not_applied"));
     ck_assert_int_ne(run("revert", "--undo=8", "--prefix=a b/"), 0);
-    ck_assert_ptr_nonnull(strstr(err, " --to=7 --prefix='a b/'\n"));
+    ck_assert_msg(strstr(err, " --to=7 --prefix='a b/'\n") != NULL, "%s", err);
 }
 
 TEST(token_creation_prints_only_the_secret)

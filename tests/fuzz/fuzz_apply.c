@@ -219,6 +219,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     size_t n_raw = 0;
     uint8_t seed = fuzz_u8(&in);
     kv_random_init(&choices, seed);
+    choices.reverts = choices.undos = seed % 4 == 1;
     choices.queues = seed % 4 == 3;
     model_init(&model);
     machine_init(&busy);

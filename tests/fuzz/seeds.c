@@ -109,6 +109,15 @@ static void write_queue_commands(void)
     blob_unref(command);
 }
 
+static void write_undo_command(void)
+{
+    const struct kv_op op = { KV_REVERT, SCOPE_PREFIX, slice_text("a"), .as_of = 1, .undo = true };
+    struct blob *command = command_encode_program(&op, 1);
+    write_seed("command", "seed-undo", (struct slice[]){ slice_of("\0", 1), blob_slice(command) },
+               2);
+    blob_unref(command);
+}
+
 static void write_auth_commands(void)
 {
     struct auth_role role = { .name = slice_text("app"),
@@ -167,6 +176,7 @@ int main(int argc, char **argv)
     write_records(&samples);
     write_commands(&samples);
     write_queue_commands();
+    write_undo_command();
     write_auth_commands();
     samples_fini(&samples);
     return EXIT_SUCCESS;
