@@ -57,6 +57,9 @@ struct tracer;
  * context: a value of 10000 means 1 %.  Returns NULL if the tracer's thread could not be
  * created. */
 struct tracer *tracer_new(const char *url, const char *node, uint32_t per_million);
+/* Returns `url` without the parts that can hold a secret: the user, the password and the query. The
+ * caller frees the result. */
+char *tracer_public_url(const char *url);
 /* Tries for up to two seconds to send the remaining spans, and frees the tracer.  Does nothing if
  * `tracer` is NULL. */
 void tracer_free(struct tracer *tracer);

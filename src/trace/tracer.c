@@ -198,6 +198,19 @@ static const char *post(struct tracer *tracer, struct slice body, bool last, cha
     return status / 100 == 2 ? NULL : why;
 }
 
+char *tracer_public_url(const char *url)
+{
+    const char *scheme_end = strstr(url, "://");
+    size_t scheme_size = scheme_end != NULL ? (size_t)(scheme_end - url) + strlen("://") : 0;
+    const char *end = url + strcspn(url, "?#"), *at = strrchr(url, '@');
+    const char *host = at != NULL ? at + 1 : url + scheme_size;
+    /* If an @ follows a ?, either may be part of a secret. */
+    size_t size = host < end ? (size_t)(end - host) : 0;
+    char *text = memory_new(scheme_size + size + 1);
+    memcpy(mempcpy(text, url, scheme_size), host, size);
+    return text;
+}
+
 static void export(struct tracer *tracer, const struct trace_span *spans, size_t n, bool last)
 {
     struct json body;
@@ -213,8 +226,10 @@ static void export(struct tracer *tracer, const struct trace_span *spans, size_t
     uint64_t now_ms = clock_monotonic_ms();
     if (why != NULL && (tracer->logged_ms == 0 || now_ms - tracer->logged_ms > LOG_INTERVAL_MS)) {
         tracer->logged_ms = now_ms;
+        char *url = tracer_public_url(tracer->url);
         log_recurring(LOG_LEVEL_WARN, "the trace collector does not accept spans",
-                      "url=%s why=\"%s\"", tracer->url, why);
+                      "url=%s why=\"%s\"", url, why);
+        free(url);
     }
 }
 

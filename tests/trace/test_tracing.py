@@ -8,6 +8,7 @@ import unittest
 
 from support import npm, ram_disk
 from support.cluster import STABLE_LEADER, Cluster, main, wait_for
+from support.commands import failed_start, output_of
 from support.otlp_collector import Collector
 
 TRACE, CALLER = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
@@ -56,6 +57,23 @@ class Tracing(unittest.TestCase):
             wait_for("the last span arrives", lambda: len(collector.of(TRACE)) == 6)
             self.assertNotIn("GET /version", [span["name"] for span in collector.spans])
             self.assertEqual(collector.wrong, [])
+
+    def test_no_message_shows_the_secrets_in_the_collectors_url(self):
+        with Collector() as collector:
+            collector.status = 503
+            url = collector.url.replace("//", "//me:plum-tree@") + "?key=pear-tree"
+            with Cluster(2, f"--trace-collector={url}", "--trace-rate=1000000", environment=STABLE_LEADER) as cluster:
+                cluster.wait_announced()
+                node = cluster.followers()[0]
+                wait_for("it warns", lambda: f"does not accept spans url={collector.url} " in node.log())
+                shown = [node.request("GET", path).body.decode() for path in ("/status", "/stats", "/metrics")]
+                output_of("member", "remove", node.name, f"--endpoints={node.url}", "--timeout=60s")
+                wait_for("it advises a command", lambda: f"--trace-collector={collector.url} " in node.log())
+                for wrong in url.replace("http", "htp"), url + "x" * 5000:
+                    status, said = failed_start(f"--trace-collector={wrong}", "--check")
+                    self.assertEqual(status, 2)
+                    shown.append(said)
+                self.assertNotIn("-tree", "".join(shown) + node.log())
 
     def test_a_forwarded_write_is_traced_at_the_leader(self):
         with (

@@ -23,6 +23,7 @@
 #include <server/process.h>
 #include <server/supervisor.h>
 #include <storage/directory_identity.h>
+#include <trace/trace.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -74,7 +75,12 @@ static void print_server_command(FILE *out, const struct process *process,
             continue;
         /* The value may be a separate word, as in `--id n1`. */
         bool has_separate_value = flag->argument != NULL && value == NULL;
-        if ((flag->groups & OPTION_BOOTSTRAP) == 0) {
+        if (strcmp(flag->name, "trace-collector") == 0) {
+            /* The command goes to the log, so it must not hold the collector's password. */
+            char *url = tracer_public_url(has_separate_value ? process->argv[i + 1] : value);
+            text_shell_word(out, " --trace-collector=", slice_text(url), false);
+            free(url);
+        } else if ((flag->groups & OPTION_BOOTSTRAP) == 0) {
             text_shell_word(out, " ", slice_text(process->argv[i]), false);
             if (has_separate_value)
                 text_shell_word(out, " ", slice_text(process->argv[i + 1]), false);
