@@ -738,8 +738,10 @@ void call_fail_op(struct call *call)
             "start or reconnect that node; if it is lost or damaged, see holdfast doctor",
             "there is no leader: this node waits for %s, which has writes that this node lacks",
             call->node_status.waits_for);
+    bool is_always_local = call->route != NULL && call->route->needs == NEEDS_OPERATE &&
+                           (call->route->parameters & (PARAM_REDIRECT | PARAM_CONSISTENCY)) == 0;
     if (op->err == ERR_NO_LEADER && op->type == OP_BARRIER &&
-        call->parameters.consistency == CONSISTENCY_STALE &&
+        (call->parameters.consistency == CONSISTENCY_STALE || is_always_local) &&
         op->credential.kind != CREDENTIAL_ROOT && call_auth_is_enabled(call))
         problem_set(&problem, op->err,
                     "use the root token; if there is none, restart this node with "

@@ -439,13 +439,9 @@ void call_dispatch(struct call *call)
         return;
     }
     call->op.need.areas = areas_of(needs);
-    /* Backups and maintenance are needed most when the cluster has no quorum.  So if there is no
-     * leader, the permissions for them are checked against this node's local state, which may be
-     * outdated. */
-    if (needs == NEEDS_BACKUP || needs == NEEDS_OPERATE) {
-        call_catch_up_if_possible(call, on_authorized);
-        return;
-    }
+    /* A node that is cut off may have missed the deletion of a token.  So a permission for
+     * administration needs a leader, even if the request itself does not, such as a stale backup.
+     */
     call_prepare(call, call->op.need.areas != 0 ? OP_BARRIER : OP_STATUS);
     call_submit_linearizable(call, on_authorized);
 }

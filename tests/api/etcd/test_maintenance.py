@@ -91,9 +91,10 @@ class Maintenance(unittest.TestCase):
         """Calls succeed that begin while the survivor still counts on its leader, and those that begin later."""
         cluster.wait_applied()
         next(node for node in cluster.nodes if node is not survivor).pause()
+        tokens = dict.fromkeys(LOCAL_CALLS, token) | dict.fromkeys(("Hash", "HashKV", "Snapshot"), token and ROOT)
         with concurrent.futures.ThreadPoolExecutor(len(LOCAL_CALLS)) as pool:
             for _ in range(2):
-                statuses = pool.map(lambda name: by_grpc(survivor, name, token, LOCAL_CALLS[name])[0], LOCAL_CALLS)
+                statuses = pool.map(lambda name: by_grpc(survivor, name, tokens[name], LOCAL_CALLS[name])[0], LOCAL_CALLS)
                 self.assertEqual(dict(zip(LOCAL_CALLS, statuses)), dict.fromkeys(LOCAL_CALLS, OK))
         self.assertIsNone(survivor.status()["leader"])
 
@@ -109,20 +110,29 @@ class Maintenance(unittest.TestCase):
             ctl("snapshot", "save", os.path.join(cluster.directory, "snapshot"))
             ctl("defrag")
 
-    def test_a_follower_without_a_quorum_can_be_examined_with_the_permission_for_it(self):
+    def test_a_follower_without_a_quorum_can_be_examined_only_with_a_root_token(self):
         cluster = Cluster(2, environment=STABLE_LEADER)
         cluster.extra, cluster.token = ("--timeout=20s", "--auth", f"--root-token-file={root_file(cluster)}"), ROOT
         leader = self.enterContext(cluster).wait_ready()
-        for name in b"root", b"guest":
-            add_user(leader, name)
-        admin, guest = (login(leader, name, b"pw") for name in (b"root", b"guest"))
+        add_user(leader, b"root")
+        admin = login(leader, b"root", b"pw")
         survivor = cluster.followers()[0]
         self.lose_quorum(cluster, survivor, admin)
-        for token, status, rest_status in (admin, OK, 200), (guest, DENIED, 403):
-            for name in "HashKV", "Defragment", "Snapshot":
-                self.assertEqual(by_grpc(survivor, name, token, {})[0], status, name)
-            backup = survivor.request("GET", "/snapshot?consistency=stale", None, {"Authorization": f"Bearer {token}"})
-            self.assertEqual(backup.status, rest_status)
+        # The others may have deleted the administrator meanwhile.
+        for name in "Hash", "HashKV", "Defragment", "Snapshot":
+            self.assertEqual(by_grpc(survivor, name, ROOT, {})[0], OK, name)
+        for path in "hash", "hashkv", "defragment", "snapshot":
+            headers = {"Authorization": admin, "Content-Type": "application/json", "Grpc-Timeout": "100m"}
+            self.assertEqual(survivor.request("POST", f"/v3/maintenance/{path}", "{}", headers).status, 503, path)
+        as_admin = {"Authorization": f"Bearer {admin}"}
+        for request in "GET /snapshot?consistency=stale&", "POST /defrag?consistency=stale&", "POST /admin/reload?":
+            method, path = request.split()
+            refused = survivor.request(method, path + "timeout=100ms", None, as_admin)
+            self.assertEqual((refused.code(), b"use the root token" in refused.body), ("no_leader", True), path)
+            self.assertEqual(survivor.request(method, path + "timeout=60s").status, 200, path)
+        entries = survivor.request("GET", "/snapshot/entries?timeout=100ms", None, as_admin)
+        self.assertEqual(entries.code(), "no_leader")
+        self.assertEqual(survivor.request("GET", "/kv/ready?consistency=stale", None, as_admin).status, 200)
 
         survivor.kill()
         wait_for("it has restarted", survivor.start().status)
