@@ -143,6 +143,7 @@ spec:
             - --cluster-key-file=/etc/holdfast/cluster.key
             - --cluster-key-scope=$(POD_NAMESPACE)
             - --allow-host=holdfast.$(POD_NAMESPACE)
+            - --insecure
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

@@ -364,11 +364,6 @@ bool node_auth_enabled(const struct node *node)
     return node->auth_enabled;
 }
 
-bool node_has_adopted_state(const struct node *node)
-{
-    return node_awaits_revision_jump(node);
-}
-
 uint32_t node_request_timeout_ms(const struct node *node)
 {
     return atomic_load_explicit(&node->request_timeout_ms, memory_order_relaxed);

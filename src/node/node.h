@@ -181,9 +181,6 @@ bool node_stopped(const struct node *node);
  *
  * May be called from any thread. */
 bool node_auth_enabled(const struct node *node);
-/* Returns true if the node belongs to a cluster that `holdfast restore` or `recover` has created
- * from existing data, and that cluster has not begun to serve yet. */
-bool node_has_adopted_state(const struct node *node);
 
 /* Returns a timeout that should be long enough for a request, given the measured latencies of the
  * cluster's disks and links.  The caller uses it to choose a request's deadline.  May be called

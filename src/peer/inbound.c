@@ -23,6 +23,7 @@
 #include <base/panic.h>
 #include <base/slice.h>
 #include <dial/http_client.h>
+#include <peer/auth_stance.h>
 #include <peer/greeting.h>
 #include <peer/outbound_link.h>
 #include <peer/peer.h>
@@ -454,8 +455,27 @@ static bool check_process(struct endpoint *endpoint, const struct peer_links *pe
     return false;
 }
 
-/* Checks the sender's certificate and process.  If a check fails, replies with an error and returns
- * false.
+bool inbound_check_auth(struct endpoint *endpoint, struct http_request *request)
+{
+    struct refusal refusal;
+    char from[HTTP_PEER_MAX] = "";
+    if (endpoint->config.accepts_no_peer)
+        refusal_set(&refusal, REFUSED_OTHER,
+                    "the node at %.80s has --auth, and cannot authenticate other nodes: restart it "
+                    "with --cluster-key-file=FILE, and give all nodes that key",
+                    endpoint->raft_addr);
+    else if (auth_stance_matches(endpoint, request, &refusal))
+        return true;
+    http_request_peer(request, from);
+    if (log_due(&endpoint->refusal_logged_ms))
+        log_recurring(LOG_LEVEL_WARN, "refused a peer, so that no client can bypass --auth",
+                      "from=%s why=\"%s\"", from, refusal.why.text);
+    reply_refusal(request, &refusal);
+    return false;
+}
+
+/* Checks the sender's certificate, stance and process.  If a check fails, replies with an error and
+ * returns false.
  *
  * Call this before body_deliver, which gives the sender's advertised Raft address to the node.  The
  * node may then store that address without further checks. */
@@ -471,8 +491,11 @@ static bool check_sender(struct endpoint *endpoint, const struct peer_table *pee
     const struct peer_links *peer = peer_table_find(peers, envelope.from);
     if (!check_certificate(endpoint, peer, request, sender))
         return false;
-    return peer == NULL || envelope.cluster != endpoint->config.cluster ||
-           check_process(endpoint, peer, request, sender);
+    /* A node of another cluster must get the node's own refusal, which may fence it. */
+    if (envelope.cluster != endpoint->config.cluster)
+        return true;
+    return inbound_check_auth(endpoint, request) &&
+           (peer == NULL || check_process(endpoint, peer, request, sender));
 }
 
 static enum lane lane_of(const struct http_request *request)

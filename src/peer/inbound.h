@@ -14,6 +14,9 @@ bool inbound_is_for_peers(const struct http_request *request);
  * request asks for an upgrade, the connection stays open for the peer's messages. */
 void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
                      struct http_request *request);
+/* Returns true unless clients could bypass --auth through the sender of `request`.  Otherwise
+ * replies with a refusal. */
+bool inbound_check_auth(struct endpoint *endpoint, struct http_request *request);
 void inbound_close_all(struct endpoint *endpoint);
 /* Replies with status 404, for a path that this node does not serve on its raft port. */
 void inbound_refuse(struct http_request *request);

@@ -24,6 +24,7 @@
 #include <base/os/random.h>
 #include <base/panic.h>
 #include <base/slice.h>
+#include <peer/auth_stance.h>
 #include <peer/greeting.h>
 #include <peer/refusal.h>
 #include <tls/tls.h>
@@ -543,9 +544,10 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
     unsigned char envelope[ENVELOPE_SIZE];
     body_envelope(endpoint, link->to->id, 0, envelope);
     snprintf(headers, sizeof headers,
-             "Content-Type: application/octet-stream\r\n%s" RAFT_ADDR_HEADER
+             "Content-Type: application/octet-stream\r\n%s%s" RAFT_ADDR_HEADER
              ": %s\r\n" PROCESS_HEADER ": %s\r\n",
-             upgrade, endpoint->raft_addr, endpoint->process);
+             upgrade, auth_stance_header(auth_stance_of(endpoint)), endpoint->raft_addr,
+             endpoint->process);
     struct http_client_request request = {
         .address = link->to->text,
         .hint = link->to->hint,

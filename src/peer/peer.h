@@ -123,6 +123,14 @@ struct network_stats {
  * nonce in this HTTP header of the new connection, so that A recognizes the connection. */
 #define NONCE_HEADER "Holdfast-Nonce"
 
+/* Says whether a node requires authentication of its clients.  Two nodes with opposite stances
+ * refuse each other, because the open one would serve the other's data to everyone.  A node with
+ * --optional=auth states neither, so that a running cluster can change over. */
+enum auth_stance { AUTH_STANCE_UNSTATED, AUTH_STANCE_REQUIRED, AUTH_STANCE_OPEN };
+#define AUTH_STANCE_HEADER "Holdfast-Auth"
+/* Returns the HTTP header line that states `stance`, with its CRLF, or "". */
+const char *auth_stance_header(enum auth_stance stance);
+
 struct event_base;
 struct tls;
 struct http_request;
@@ -141,6 +149,10 @@ struct transport_config {
     uint32_t connections_max;
     /* The TLS settings for all connections, or NULL for plain TCP.  The caller keeps ownership. */
     struct tls *tls;
+    bool accepts_no_peer; /* True to refuse every request on the raft port. */
+    /* Returns this node's present stance.  If it is NULL, the node states none. */
+    enum auth_stance (*auth_stance)(void *arg);
+    void *arg;
 };
 
 struct transport;

@@ -41,8 +41,10 @@ enum {
 static void on_request(void *arg, struct http_request *request)
 {
     struct transport *transport = arg;
-    if (inbound_is_for_peers(request))
+    if (inbound_is_for_peers(request) && !transport->endpoint.config.accepts_no_peer)
         inbound_request(&transport->endpoint, &transport->peers, request);
+    else if (!inbound_check_auth(&transport->endpoint, request))
+        return;
     else if (transport->handler != NULL)
         transport->handler(transport->handler_arg, request);
     else

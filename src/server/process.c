@@ -17,7 +17,6 @@
 #include <base/error_text.h>
 #include <base/limits.h>
 #include <base/log.h>
-#include <base/os/address.h>
 #include <base/os/clock.h>
 #include <base/os/descriptors.h>
 #include <base/os/memory_limit.h>
@@ -333,15 +332,15 @@ static int check_removed(struct process *process)
     return EXIT_STATUS_REFUSED;
 }
 
-/* If the data was restored or recovered from a cluster that required authentication, refuses to
- * start without authentication. */
+/* Refuses to start with less protection than the data has had, and records the present one. */
 static int check_protections(struct process *process)
 {
     struct error_text why;
-    if (!node_has_adopted_state(process->node) ||
-        server_check_protections(&process->options, node_statemachine(process->node), &why))
-        return EXIT_STATUS_OK;
-    return refuse_start(why.text);
+    const struct protected_data data = protections_of_node(process->node, process->log);
+    if (!protections_check(&process->options, data, &why))
+        return refuse_start(why.text);
+    protections_record(&process->options, data.recorded, process->log);
+    return EXIT_STATUS_OK;
 }
 
 /* If --raft-addr differs from the address in the data directory, stores the new address.  The new
@@ -412,6 +411,12 @@ static bool budget_descriptors(struct process *process)
     return true;
 }
 
+static enum auth_stance auth_stance(void *arg)
+{
+    const struct process *process = arg;
+    return protections_stance(&process->options, process->node);
+}
+
 static int open_transport(struct process *process)
 {
     const struct identity *identity = &process->config.identity;
@@ -423,6 +428,9 @@ static int open_transport(struct process *process)
         .response_timeout_ms = PEER_ANSWER_TIMEOUT_MS,
         .connections_max = process->descriptors.from_peers,
         .tls = process->peer_tls,
+        .accepts_no_peer = protections_forbid_peers(&process->options),
+        .auth_stance = auth_stance,
+        .arg = process,
     };
     memcpy(config.incarnation, identity->incarnation, sizeof config.incarnation);
     struct error_text why;
@@ -663,7 +671,9 @@ static int open_all(struct process *process)
     process->stopped_early = !server_await_addresses(process);
     if (process->stopped_early)
         return EXIT_STATUS_OK;
-    if (!server_open_tls(&process->options, &process->client_tls, &process->peer_tls, &why))
+    /* What the options alone get wrong is refused before the node joins or founds a cluster. */
+    if (!server_open_tls(&process->options, &process->client_tls, &process->peer_tls, &why) ||
+        !protections_check(&process->options, (struct protected_data){ 0 }, &why))
         return refuse_start(why.text);
     process->stopped_early = process->after_stop == AFTER_STOP_RELEASE;
     if (process->stopped_early)
@@ -698,12 +708,6 @@ static void warn_of_insecure_settings(const struct process *process)
                  "advice=\"holdfast keygen > root.token, and add --root-token-file=root.token\"");
     if (!options->auth && has_roots)
         log_warn("--root-token-file has no effect without --auth or etcdctl auth enable", "");
-    if (!options->auth && !options->insecure && !address_is_loopback(options->http_listen, true))
-        log_warn(options->witness
-                     ? "anyone who can reach the client port can read the members and metrics"
-                     : "anyone who can reach the client port can read and change all data",
-                 "listen=%s advice=\"see docs/about/security.md: --tls-cert, --tls-key, --auth\"",
-                 options->http_listen);
     if (process->client_tls != NULL &&
         !tls_own_matches_host(process->client_tls, server_host_of(options->http_addr, host)))
         log_warn("clients will refuse this node: its certificate does not name its --http-addr",
@@ -833,11 +837,23 @@ static int run_after_stop_action(const struct process *process, int status)
 /* `holdfast server --check`.  Returns the exit status. */
 static int check_only(const struct options *options)
 {
-    struct error_text why;
+    char path[DATA_PATH_MAX];
+    struct protected_data data = { 0 };
+    struct error_text why, unread;
+    bool is_root_user = geteuid() == 0;
     if (!server_check_files(options, &why))
         return refuse_start(why.text);
+    server_data_path(options, path, sizeof path);
+    /* Reading may create LMDB's lock file, which must belong to the node's user. */
+    bool is_read =
+        options->storage != STORAGE_LMDB || (data_directory_act_as_owner(path, &unread) == OK &&
+                                             protections_of_directory(path, &data, &unread));
+    if (!protections_check(options, data, &why))
+        return refuse_start(why.text);
     puts("the options, keys and certificates are valid");
-    if (geteuid() == 0)
+    if (!is_read)
+        printf("they were not compared with the node's data: %s\n", unread.text);
+    if (is_root_user)
         puts("root can read every file; if the node runs as another user, check as that user");
     return EXIT_STATUS_OK;
 }

@@ -14,6 +14,7 @@
 #include <base/log.h>
 #include <node/node.h>
 #include <server/bootstrap/first_start.h>
+#include <server/directory/protections.h>
 #include <server/loop.h>
 #include <server/process.h>
 #include <server/tls_files.h>
@@ -96,10 +97,13 @@ static void copy_live_options(struct process *process, const struct options *fre
 static void check_next_start(struct process *process, struct reloaded *out)
 {
     struct error_text why;
-    bool has_bad_file =
-        !process->are_next_options_invalid && !server_check_files(&process->next_options, &why);
-    api_set_reload_refused(process->api, process->are_next_options_invalid || has_bad_file);
-    if (has_bad_file && out->refused[0] == '\0') {
+    const struct options *next = &process->next_options;
+    bool would_fail =
+        !process->are_next_options_invalid &&
+        (!server_check_files(next, &why) ||
+         !protections_check(next, protections_of_node(process->node, process->log), &why));
+    api_set_reload_refused(process->api, process->are_next_options_invalid || would_fail);
+    if (would_fail && out->refused[0] == '\0') {
         log_error("this node could not start again", "why=\"%s\"", why.text);
         reloaded_add_refusal(out, "the next start would fail", &why);
     }

@@ -22,10 +22,17 @@ enum { WARN_AGAIN_MS = 24 * 60 * 60 * 1000, DAY_S = 24 * 60 * 60 };
 
 /* Returns true if other machines can reach the raft port.  Without TLS, any of them could then
  * read, change and destroy all data. */
-static bool is_exposed(const struct options *options)
+static bool is_raft_port_exposed(const struct options *options)
 {
     return !address_is_loopback(options->raft_addr, true) ||
            !address_is_loopback(options->raft_listen, true);
+}
+
+/* May have to wait for DNS. */
+static bool is_client_port_exposed(const struct options *options)
+{
+    return !address_is_loopback(options->http_addr, true) ||
+           !address_is_loopback(options->http_listen, true);
 }
 
 const char *server_host_of(const char *address, char host[256])
@@ -43,11 +50,7 @@ static bool check_tokens(const struct options *options, struct error_text *why)
 {
     char host[256];
     bool requires_tls = options->tls_cert[0] != '\0' && !options->optional.client_tls;
-    if (!options->auth || requires_tls || options->insecure)
-        return true;
-    /* This check comes last, because it may have to wait for DNS. */
-    if (address_is_loopback(options->http_addr, true) &&
-        address_is_loopback(options->http_listen, true))
+    if (!options->auth || requires_tls || options->insecure || !is_client_port_exposed(options))
         return true;
     if (options->optional.client_tls)
         return reject(why, "while client-tls is optional, clients can send their tokens in plain "
@@ -59,6 +62,39 @@ static bool check_tokens(const struct options *options, struct error_text *why)
                   "--tls-key=%s.key; or, behind a load balancer that terminates TLS for this "
                   "node, add --insecure",
                   options->http_addr, options->id, host, options->id, options->id);
+}
+
+/* Rejects a client port on which other machines would be served without a credential, unless
+ * --insecure allows that. */
+static bool check_client_port(const struct options *options, struct error_text *why)
+{
+    char host[256];
+    bool requires_identity = options->auth && !options->optional.auth;
+    bool requires_certificate = options->tls_client_required && !options->optional.client_tls;
+    if (requires_identity || requires_certificate || options->insecure ||
+        !is_client_port_exposed(options))
+        return true;
+    const char *harm =
+        options->witness ? "read the members and metrics" : "read and change all data";
+    if (options->auth || options->tls_client_required)
+        return reject(why,
+                      "while %s is optional, other machines can %s through the client port: add "
+                      "--insecure until it is required",
+                      options->auth ? "auth" : "client-tls", harm);
+    bool listens_widely = !address_is_loopback(options->http_listen, true);
+    error_text_set(
+        why,
+        "other machines can reach the client port at %.80s, and could %s: create a token "
+        "(holdfast keygen > root.token) and add --auth --root-token-file=root.token",
+        listens_widely ? options->http_listen : options->http_addr, harm);
+    if (options->tls_cert[0] == '\0')
+        error_text_append(why,
+                          ", and a certificate (holdfast cert init; holdfast cert issue %s %.60s) "
+                          "and add --tls-cert=%s.crt --tls-key=%s.key",
+                          options->id, server_host_of(options->http_addr, host), options->id,
+                          options->id);
+    error_text_append(why, "; or, if only trusted clients can reach it, add --insecure");
+    return false;
 }
 
 /* Checks that this node's own certificate for peer connections names the host in --raft-addr.  If
@@ -132,10 +168,11 @@ bool server_open_tls(const struct options *options, struct tls **client_tls, str
         *peer_tls = tls_new(&peers, why);
         if (*peer_tls == NULL || !check_own_name(options, *peer_tls, why))
             return false;
-        if (!options->optional.peer_tls)
-            return true;
     }
-    return options->insecure || !is_exposed(options) || refuse_exposed(options, why);
+    bool requires_peer_tls = *peer_tls != NULL && !options->optional.peer_tls;
+    if (!requires_peer_tls && !options->insecure && is_raft_port_exposed(options))
+        return refuse_exposed(options, why);
+    return check_client_port(options, why);
 }
 
 /* ---- while the node runs */

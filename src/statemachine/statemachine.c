@@ -56,7 +56,6 @@ static const char PUTS_ROW[] = "puts_digest";
 /* This row holds the security settings of the node that last flushed the state (enum
  * recorded_protection).  A missing row means that it required neither client authentication nor TLS
  * between peers. */
-static const char PROTECTIONS_ROW[] = "protections";
 
 #define AT(member) offsetof(struct statemachine, member)
 /* The counters that every flush stores in TABLE_META, with the names of their rows. */

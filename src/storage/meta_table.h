@@ -35,5 +35,10 @@ struct meta_put {
 /* This row of the log's `meta` table names an entry that the continuous backup had, and this node
  * lacked while it had no leader: "CLUSTER TERM INDEX", with the cluster's id in hexadecimal. */
 #define BACKUP_END_ROW "backup_end"
+/* This row of the log's `meta` table has the text AUTH_ROW_ENABLED after `etcdctl auth enable`. */
+#define AUTH_ROW "auth"
+#define AUTH_ROW_ENABLED "enabled"
+/* Both `meta` tables can have this row, with bits of enum recorded_protection. */
+#define PROTECTIONS_ROW "protections"
 
 #endif

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Roles and tokens are replicated state: they work during a rolling switch to --auth, and are part of backups."""
 
+import itertools
 import os
 import shutil
 import unittest
@@ -14,8 +15,8 @@ def put(node, key, token):
     return node.request("PUT", f"/kv/{key}?raw", b"v", {"Authorization": f"Bearer {token}"}).status
 
 
-def start_with_auth(cluster, node):
-    node.start("--auth", f"--root-token-file={root_file(cluster)}")
+def start_with_auth(cluster, node, *flags):
+    node.start("--auth", f"--root-token-file={root_file(cluster)}", *flags)
 
 
 class Tokens(unittest.TestCase):
@@ -27,9 +28,9 @@ class Tokens(unittest.TestCase):
             expect_status(set_role(cluster.nodes[1], "app", {"prefix": "app/", "access": "write"}), 201)
             app = make_token(cluster.nodes[2], "app", "app")["token"]
             cluster.token = ROOT
-            for node in cluster.nodes:
+            for optional, node in itertools.product(("auth", ""), cluster.nodes):
                 self.assertEqual(node.stop(), 0)
-                start_with_auth(cluster, node)
+                start_with_auth(cluster, node, f"--optional={optional}")
                 cluster.wait_ready()
                 for other in cluster.nodes:
                     self.assertEqual(put(other, "app/a", app), 200)

@@ -98,13 +98,14 @@ class Rollout(unittest.TestCase):
             writer.start()
             try:
                 cluster.headers = AS_ROOT
-                for node in cluster.nodes:
-                    done = writer.done
-                    self.assertEqual(node.stop(), 0)
-                    node.start(*root_file(cluster))
-                    cluster.wait_ready()
-                    wait_for("writes go on", lambda done=done: writer.done > done + 20)
-                    self.assertNotIn("auth_open", node.status()["alarms"])
+                for optional in "auth", "":
+                    for node in cluster.nodes:
+                        done = writer.done
+                        self.assertEqual(node.stop(), 0)
+                        node.start(*root_file(cluster), f"--optional={optional}")
+                        cluster.wait_ready()
+                        wait_for("writes go on", lambda done=done: writer.done > done + 20)
+                        self.assertEqual("auth_open" in node.status()["alarms"], optional == "auth")
             finally:
                 writer.ends = True
                 writer.join()

@@ -195,7 +195,9 @@ class Auth(unittest.TestCase):
                 [os.path.abspath(PROGRAM), "cert", *words.split()], cwd=folder, capture_output=True, check=True
             )
         node.stop()
-        node.start(f"--tls-cert={folder}/node.crt", f"--tls-key={folder}/node.key", f"--tls-client-ca={folder}/ca.crt")
+        node.start(
+            f"--tls-cert={folder}/node.crt", f"--tls-key={folder}/node.key", f"--tls-client-ca={folder}/ca.crt", "--auth"
+        )
 
         def ask(name, method, token=None):
             tls = ssl.create_default_context(cafile=f"{folder}/ca.crt")

@@ -294,9 +294,7 @@ class Protections(unittest.TestCase):
                     (2, flags != auth, flags != peer_tls),
                     said,
                 )
-            for optional in "auth", "peer-tls":
-                status, said = failed_start(*node.flags(), *auth, *peer_tls, f"--optional={optional}")
-                self.assertEqual((status, "without --optional" in said), (2, True), said)
+            self.assertEqual(failed_start(*node.flags(), "--insecure")[0], 2)
 
         with cluster:
             node = cluster.wait_ready()
@@ -316,7 +314,7 @@ class Protections(unittest.TestCase):
 
             wipe(cluster)
             restore(cluster, file)
-            node.start("--insecure").cluster.wait_ready()
+            node.start("--auth", "--optional=auth").cluster.wait_ready()
             self.assertEqual(node.get("password").status, 200)
             go_back(cluster, save(node, "open"))  # a backup of the open copy needs no flag
 

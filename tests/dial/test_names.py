@@ -209,7 +209,6 @@ class Names(unittest.TestCase):
             for host, number in ("127.0.0.2", node.http_port), ("127.0.0.3", port):
                 with contextlib.closing(Connection(number, host=host)) as connection:
                     self.assertEqual(connection.request("GET", "/status").status, 200)
-            self.assertNotIn("anyone who can reach", node.log())
             self.assertIn(" http_threads=2", node.log())
             node.stop()
             cluster.extra = ()
@@ -283,7 +282,7 @@ class Names(unittest.TestCase):
         for threads in 0, 2:
             cluster = Cluster(1)
             port = cluster.nodes[0].http_port
-            cluster.extra = (f"--http-listen=[::]:{port}", f"--http-threads={threads}")
+            cluster.extra = (f"--http-listen=[::]:{port}", "--insecure", f"--http-threads={threads}")
             with cluster:
                 cluster.wait_ready()
                 for host in ["127.0.0.1"] + ["::1"] * has_ipv6():

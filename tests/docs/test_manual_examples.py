@@ -13,6 +13,7 @@ import pathlib
 import re
 import shlex
 import shutil
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -20,6 +21,7 @@ import unittest
 from unittest import mock
 
 from support import ram_disk
+from support.auth import ROOT
 from support.cluster import TOP, Node, main, wait_for
 from support.commands import run
 from support.examples import Example, all_examples, commands_in, examples_section
@@ -157,8 +159,11 @@ class Servers(unittest.TestCase):
         text = re.sub(r"db(\d)\.example\.org:(\d00)1", r"localhost:\g<2>\1", examples_section("man/holdfast.conf.5"))
         text = re.sub(r"= /\w.*/", "= ./", text)
         cluster.paste(
-            f"holdfast keygen cluster.key\ncat > example.conf <<'END'\n{text.replace('./holdfast', './data')}END"
+            "holdfast keygen cluster.key; holdfast cert init; holdfast cert issue node2 localhost 127.0.0.1\n"
+            f"(umask 077; echo {ROOT} > root.token)\n"
+            f"cat > example.conf <<'END'\n{text.replace('./holdfast', './data')}END"
         )
+        cluster.token, cluster.tls = ROOT, ssl.create_default_context(cafile=f"{cluster.directory}/ca.crt")
         cluster.nodes.append(Node(cluster, "node2", cluster.free_ports["8002"], cluster.free_ports["9002"]))
         node = cluster.nodes[0].launch(["holdfast", "server", "--config=example.conf"])
         self.assertEqual(wait_for("the node answers", node.status)["name"], "node2")

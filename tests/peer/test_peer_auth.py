@@ -137,7 +137,7 @@ class Exposed(unittest.TestCase):
         for flags in re.findall(r"--cluster-key-file=\S+(?=;)|--peer-cert=.*--peer-ca=[^; ]+", output):
             flags = [flag.replace("=", f"={cluster.directory}/") for flag in flags.split()]
             _, output = failed_start(*base, *flags)
-            self.assertIn("--http-addr: ", output, "it gets as far as the address that no machine has")
+            self.assertIn("can reach the client port", output, "it gets as far as the other port")
 
 
 if __name__ == "__main__":

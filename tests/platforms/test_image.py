@@ -129,8 +129,9 @@ class Containers(unittest.TestCase):
         self.addCleanup(paste, "podman rm --all --force --time=0; podman volume rm --all")
         self.addCleanup(lambda: print(paste("podman ps --all --quiet | xargs -r -n 1 podman logs --names")))
 
-    def test_the_image_serves_without_arguments(self):
-        paste("docker run -d --name node -p 127.0.0.1:8001:8001 holdfast")
+    def test_the_image_opens_its_port_only_on_request(self):
+        self.assertIn("can reach the client port", paste("! docker run --rm holdfast 2>&1"))
+        paste("docker run -d --name node -p 127.0.0.1:8001:8001 -e HOLDFAST_INSECURE=true holdfast")
         repeat("curl localhost:8001/readyz")
         # This needs /tmp, for a copy of its input.
         paste("""echo '{"key":"a","value":"b"}' | docker exec -i node holdfast import --partial -""")
@@ -138,7 +139,10 @@ class Containers(unittest.TestCase):
 
     def test_flags_take_neither_the_port_nor_the_volume_away(self):
         self.host.follow(PAGE, "Run one node", replace=PATIENT)
-        paste("docker run -d -p 127.0.0.1:2379:8001 -v solo:/data holdfast server --id=solo --http-addr=localhost:2379")
+        paste(
+            "docker run -d -p 127.0.0.1:2379:8001 -v solo:/data holdfast server --id=solo --insecure"
+            " --http-addr=localhost:2379"
+        )
         self.assertEqual(paste("holdfast get greeting --endpoints=localhost:2379 --timeout=60s").strip(), "hello")
 
     def test_the_nodes_of_the_demo_do_not_share_the_port_of_the_image(self):

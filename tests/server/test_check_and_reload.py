@@ -42,6 +42,11 @@ MISTAKES = {
         "none.crt: No such file",
     ),
     "tokens without TLS": (add("auth = true\nhttp-listen = 0.0.0.0:1\n"), "in plain text"),
+    "an open client port": (add("http-listen = 0.0.0.0:1\n"), "can reach the client port at 0.0.0.0:1"),
+    "an authority that refuses nobody": (
+        add("tls-cert = {0}/node.crt\ntls-key = {0}/node.key\ntls-client-ca = {0}/ca.crt\n"),
+        "alone refuses nobody",
+    ),
     "a certificate for another key": (use_certificate("other", "crt"), "node.key"),
     "a certificate for another host": (use_certificate("other", "crt", "key"), "does not name 127.0.0.1"),
     "a missing authority": (lambda folder: (folder / "ca.crt").unlink(), "ca.crt"),

@@ -72,7 +72,10 @@ class Addresses(unittest.TestCase):
     def test_a_non_local_address_gets_a_hint(self):
         with contextlib.closing(Ports()) as ports:
             status, said = failed_start(
-                "--http-addr=192.0.2.7:8155", f"--raft-addr=127.0.0.1:{ports.take()}", "--data-dir=/nonexistent"
+                "--http-addr=192.0.2.7:8155",
+                f"--raft-addr=127.0.0.1:{ports.take()}",
+                "--data-dir=/nonexistent",
+                "--insecure",
             )
         self.assertEqual(status, 75)
         self.assertIn("add --http-listen=0.0.0.0:8155", said)

@@ -67,6 +67,7 @@ class StartupErrors(unittest.TestCase):
         self.refused(
             f"--data-dir={self.folder}",
             "--http-addr=192.0.2.1:8001",
+            "--insecure",
             f"--raft-addr=127.0.0.1:{self.ports.take()}",
             expected_text="192.0.2.1:8001",
             status=75,

@@ -213,13 +213,15 @@ class Node:
         for flag in "--peers=", "--join=":
             earlier = [i for i, word in enumerate(command) if str(word).startswith(flag)][:-1]
             command = [word for i, word in enumerate(command) if i not in earlier]
+        has_key = any(str(word).startswith(("--cluster-key-file=", "--peer-cert=")) for word in command)
+        needs_waiver = "--auth" in command and not has_key and self.cluster.trusts_local_users
         with open(self.log_path, "ab") as log:
             self.process = Process(
                 [*self.inside, *self.cluster.wrapper, *command],
                 stdout=log,
                 stderr=log,
                 stdin=subprocess.DEVNULL,
-                env={**os.environ, **self.environment()},
+                env={**os.environ, **({"HOLDFAST_INSECURE": "true"} if needs_waiver else {}), **self.environment()},
             )
         return self
 
@@ -347,6 +349,7 @@ class Cluster:
     tls = None  # the clients' ssl.SSLContext, if the nodes speak https
     commit_s = 0  # what slow disks and links add to a write
     volume = None  # see use_volume
+    trusts_local_users = True  # nodes with --auth and without a cluster key get --insecure, and so accept each other
 
     def __init__(self, n, *extra, wrapper=(), keep=False, environment=None, witness=False):
         self.directory = tempfile.mkdtemp(prefix="holdfast-test-")

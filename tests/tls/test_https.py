@@ -41,7 +41,9 @@ class Https(unittest.TestCase):
         output_of("cert", "issue", f"--dir={cls.certificates}", "alice")
 
     def setUp(self):
-        self.cluster = SecureCluster(1, own, f"--http-threads={self.threads}", environment=PATIENT)
+        self.cluster = SecureCluster(
+            1, own, "--tls-client-required", f"--http-threads={self.threads}", environment=PATIENT
+        )
         self.cluster.plain_port = self.cluster.ports.take()
         self.addCleanup(self.cluster.close)
         shutil.copytree(self.certificates, self.cluster.directory, dirs_exist_ok=True)
@@ -76,10 +78,9 @@ class Https(unittest.TestCase):
         finally:
             connection.close()
 
-    def connect(self, name=None):
+    def connect(self, name="alice"):
         context = ssl.create_default_context(cafile=self.cluster.path("ca.crt"))
-        if name:
-            context.load_cert_chain(self.cluster.path(f"{name}.crt"), self.cluster.path(f"{name}.key"))
+        context.load_cert_chain(self.cluster.path(f"{name}.crt"), self.cluster.path(f"{name}.key"))
         connection = http.client.HTTPSConnection("127.0.0.1", self.node.http_port, timeout=HANG_S, context=context)
         connection.connect()
         self.addCleanup(connection.close)
@@ -136,7 +137,7 @@ class Https(unittest.TestCase):
         self.cluster.make("cert", "revoke", "alice")
         self.issue("alice")
         self.node.kill()
-        self.node.start("--tls-client-required", f"--tls-client-crl={path('ca.crl')}")
+        self.node.start(f"--tls-client-crl={path('ca.crl')}")
         wait_for("it is ready", lambda: getattr(self.plain("/readyz"), "status", 0) == 200)
         self.assertEqual(self.ask(self.connect("alice"), "PUT", "/kv/replaced?raw", b"1")[0], 200)
         watch.prints(".*replaced.*")
@@ -148,6 +149,8 @@ class Https(unittest.TestCase):
             "--timeout=60s",
             f"--endpoints=https://127.0.0.1:{self.node.http_port}",
             f"--cacert={self.cluster.path('ca.crt')}",
+            f"--cert={self.cluster.path('alice.crt')}",
+            f"--key={self.cluster.path('alice.key')}",
         ]
         ran = subprocess.run(command, capture_output=True, text=True, check=False)
         self.assertEqual(
@@ -257,6 +260,7 @@ class Options(unittest.TestCase):
             "give both": ["--tls-cert=a"],
             "require tls-cert": ["--tls-client-ca=a"],
             "add tls-client-ca": ["--tls-cert=a", "--tls-key=b", "--tls-client-required"],
+            "alone refuses nobody": ["--tls-cert=a", "--tls-key=b", "--tls-client-ca=c", "--insecure"],
             "not both": ["--peer-cert=a", "--cluster-key-file=b"],
             "give all three": ["--peer-cert=a", "--peer-key=b"],
         }.items():

@@ -329,6 +329,7 @@ class Rolling(unittest.TestCase):
         for flags, message in (
             ([key, "--optional=peer-tls", "--raft-listen=0.0.0.0:1"], "add --insecure"),
             ([*tls, "--auth", "--optional=client-tls", "--http-listen=0.0.0.0:1"], "add --insecure"),
+            ([*tls, "--auth", "--optional=auth", "--http-listen=0.0.0.0:1"], "while auth is optional"),
             (["--optional=peer-tls"], "add cluster-key-file"),
             (["--optional=client-tls"], "add tls-cert"),
             (["--optional=auth"], "add the option auth"),

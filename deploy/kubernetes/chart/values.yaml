@@ -97,7 +97,7 @@ tls:
   # More DNS names for the generated certificate, such as that of a load balancer.
   extraNames: []
 
-# Clients need a token.  This requires `tls`.
+# Clients need a token.  This requires `tls`.  Without it, every client that reaches a pod has full access.
 auth:
   enabled: true
   # Its key is root.token, the first administrator's token.

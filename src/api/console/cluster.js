@@ -210,7 +210,7 @@ const ADVICE = {
   state_damaged: "It repairs itself from another member. Check its disk and memory.",
   certificate_expires: "Replace the certificate, then: holdfast reload",
   reload_refused: "It could not start again with its present files. To see why: holdfast reload",
-  auth_open: "Restart it with --auth, and without auth in --optional.",
+  auth_open: "Restart all nodes with --auth --optional=auth, then without --optional.",
   importing: "Cut over with holdfast etcd-import, or undo it with --abort.",
   split: "A second cluster may be serving. Run: holdfast doctor",
 };

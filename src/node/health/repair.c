@@ -43,8 +43,6 @@
 #include <string.h>
 
 static const char REPAIRS_ROW[] = "repairs";
-static const char AUTH_ROW[] = "auth";
-static const char ENABLED[] = "enabled";
 
 /* The row REPAIRS_ROW has two fields: the number of completed repairs, and one of these codes. */
 enum stage {
@@ -155,7 +153,7 @@ void repair_tick(struct node *node)
         save_peers(node, n);
     repair->saved_peers_hash = hash;
     if (node->auth_enabled != repair->saved_auth)
-        log_writer_save_row(node, AUTH_ROW, node->auth_enabled ? ENABLED : "disabled");
+        log_writer_save_row(node, AUTH_ROW, node->auth_enabled ? AUTH_ROW_ENABLED : "disabled");
     repair->saved_auth = node->auth_enabled;
 }
 
@@ -180,7 +178,7 @@ enum err repair_boot(struct node *node, struct error_text *why)
         return ERR_CORRUPT;
     }
     repair->completed_at_start = repair->completed;
-    repair->saved_auth = get_row(node, AUTH_ROW, text) && strcmp(text, ENABLED) == 0;
+    repair->saved_auth = get_row(node, AUTH_ROW, text) && strcmp(text, AUTH_ROW_ENABLED) == 0;
     /* This node is alone if it has no saved addresses of other members, or if its current
      * configuration has no other member.  The second test is needed because after `holdfast
      * recover`, the saved addresses may still be those of the old cluster. */

@@ -13,12 +13,14 @@
 #include <base/os/random.h>
 #include <base/panic.h>
 #include <peer/peer.h>
+#include <server/directory/protections.h>
 #include <server/tls_files.h>
 #include <tls/tls.h>
 #include <wire/node_identity.h>
 
 #include <cjson/cJSON.h>
 #include <event2/event.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -192,6 +194,13 @@ void ask_member_send(struct question *question, unsigned key, const char *addres
     struct http_client_request request =
         ask_member_request(process->peer_tls, key, address, question->join);
     struct error_text why;
+    /* A member refuses the opposite stance now, so that it gains no learner that it cannot talk to.
+     */
+    char headers[128];
+    snprintf(headers, sizeof headers, "%s%s", request.headers,
+             auth_stance_header(protections_stance(&process->options, NULL)));
+    if (question->join.size > 0)
+        request.headers = headers;
     if (question->server == NULL &&
         ask_member_listen(question->base, &process->options, process->peer_tls, on_request,
                           question, &question->server, &why) != OK)

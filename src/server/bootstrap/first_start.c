@@ -89,7 +89,7 @@ static void take_settings(struct process *process)
     config->heartbeat_ms = (uint32_t)options->heartbeat_ms;
     config->batch_entries = (uint32_t)options->batch_entries;
     config->log_keep_bytes = LOG_KEEP_BYTES_MAX;
-    config->protections = server_protections(options);
+    config->protections = protections_required(options);
     server_live_settings(options, config);
     config->pre_vote = true;
     config->check_quorum = true;

@@ -164,8 +164,10 @@ static void read_error(const struct http_client_response *response, struct join_
  * NO_SUCH_MEMBER_RETRIES retries.  *no_such_member_count counts its occurrences. */
 static bool is_final(const struct join_error *error, unsigned *no_such_member_count)
 {
-    static const char *const codes[] = { "bad_request", "member_exists", "too_large",
-                                         "unsupported_media_type", "method_not_allowed" };
+    static const char *const codes[] = {
+        "bad_request", "member_exists",          "too_large",
+        "refused",     "unsupported_media_type", "method_not_allowed"
+    };
     if (strcmp(error->code, "no_such_member") == 0) {
         *no_such_member_count += 1;
         return *no_such_member_count > NO_SUCH_MEMBER_RETRIES;

@@ -28,7 +28,7 @@ bool directory_handover_answer(const struct process *process, const char *refusa
     memset(&answer, 0, sizeof answer); /* The padding is written to the file too. */
     snprintf(answer.raft_addr, sizeof answer.raft_addr, "%s", options->raft_addr);
     answer.state_map_bytes = options->state_map_bytes;
-    answer.protections = options->insecure ? UINT64_MAX : server_protections(options);
+    answer.protections = protections_covered(options);
     answer.has_asked_members = process->recovery_round != NULL;
     if (refusal != NULL) {
         error_text_set(&answer.refusal, "%s", refusal);

@@ -1,15 +1,104 @@
-/* protections.c - keeps a restored or recovered node from serving protected data to everyone.
+/* protections.c - keeps a node from serving protected data to everyone because a flag is missing.
  *
- * Client authentication (--auth) and TLS between nodes are options of a node, not part of the data.
- * So they are easily forgotten when a backup is restored on another machine.  Each node therefore
- * records in its state which of these two protections it requires, and backups include that record.
- * The first start after a restore or recovery must enable the recorded protections, or pass
- * --insecure. */
+ * Client authentication (--auth) and TLS between nodes are options of a node, but one node that
+ * lacks them opens the whole cluster.  So a node records which of them it requires, and each start
+ * checks the options against that record.  Only --optional gives up a recorded protection.
+ * --insecure does not, because many nodes always need it, such as those behind a proxy for TLS.
+ *
+ * The record is a row of the log, which is written before any entry of this run, and which a
+ * witness and a node with a damaged state have too.  The state gets a copy with each flush, for
+ * backups. That copy counts while the log has no row: after a restore, and in a directory of
+ * release 0.2.0.
+ *
+ * A new member has no record.  Its peers refuse it instead (enum auth_stance). */
 #include <server/directory/protections.h>
 
+#include <base/config/values.h>
+#include <base/encoding/text.h>
+#include <base/err.h>
+#include <base/limits.h>
+#include <base/slice.h>
 #include <statemachine/statemachine_auth.h>
+#include <storage/meta_table.h>
+#include <storage/readonly.h>
 
-uint64_t server_protections(const struct options *options)
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+/* ---- the record */
+
+struct protected_data protections_of_state(const struct statemachine *sm)
+{
+    return (struct protected_data){ .recorded = statemachine_protections(sm),
+                                    .state_requires_auth = statemachine_auth_enabled(sm) };
+}
+
+static bool read_log_record(struct log_store *log, uint64_t *out)
+{
+    char text[META_TEXT_MAX];
+    return log->ops->meta_get(log, PROTECTIONS_ROW, text) == OK &&
+           text_read_number(slice_text(text), out);
+}
+
+struct protected_data protections_of_node(struct node *node, struct log_store *log)
+{
+    struct node_member members[MEMBERS_MAX];
+    struct protected_data data = { .state_requires_auth = node_auth_enabled(node),
+                                   .has_peers = node_members(node, members) > 1 };
+    if (!read_log_record(log, &data.recorded))
+        data.recorded = statemachine_protections(node_statemachine(node));
+    return data;
+}
+
+/* Returns ERR_NOT_FOUND if the environment, or its record, does not exist. */
+static enum err read_environment(const char *path, enum readonly_env which,
+                                 struct protected_data *out, struct error_text *why)
+{
+    struct readonly *env;
+    char text[META_TEXT_MAX];
+    enum err err = readonly_open(path, which, &env, why);
+    if (err != OK)
+        return err;
+    err = readonly_begin(env);
+    if (err != OK)
+        error_text_set(why, "cannot read %.300s: %s", path, err_text(err));
+    if (err == OK && which == READONLY_LOG) {
+        out->state_requires_auth =
+            readonly_row(env, AUTH_ROW, text, sizeof text) && strcmp(text, AUTH_ROW_ENABLED) == 0;
+        out->has_peers = readonly_row(env, "peer.0", text, sizeof text) && text[0] != '\0';
+    }
+    if (err == OK && !readonly_number(env, PROTECTIONS_ROW, &out->recorded))
+        err = ERR_NOT_FOUND;
+    readonly_close(env);
+    return err;
+}
+
+bool protections_of_directory(const char *path, struct protected_data *out, struct error_text *why)
+{
+    *out = (struct protected_data){ 0 };
+    enum err err = read_environment(path, READONLY_LOG, out, why);
+    if (err == ERR_NOT_FOUND)
+        err = read_environment(path, READONLY_STATE, out, why);
+    return err == OK || err == ERR_NOT_FOUND;
+}
+
+void protections_record(const struct options *options, uint64_t recorded, struct log_store *log)
+{
+    uint64_t required = protections_required(options), in_log;
+    bool is_current =
+        read_log_record(log, &in_log) ? in_log == required : (required | recorded) == 0;
+    if (is_current)
+        return;
+    struct log_job *job = log_job_new(0, 1);
+    snprintf(job->meta[0].key, META_KEY_MAX, "%s", PROTECTIONS_ROW);
+    snprintf(job->meta[0].text, META_TEXT_MAX, "%" PRIu64, required);
+    log->ops->submit(log, job);
+}
+
+/* ---- the rules */
+
+uint64_t protections_required(const struct options *options)
 {
     bool has_peer_tls = options->cluster_key_file[0] != '\0' || options->peer_cert[0] != '\0';
     uint64_t required = 0;
@@ -20,38 +109,48 @@ uint64_t server_protections(const struct options *options)
     return required;
 }
 
-uint64_t server_lacking_protections(uint64_t given, const struct statemachine *sm)
+uint64_t protections_covered(const struct options *options)
 {
-    uint64_t recorded = statemachine_protections(sm);
-    uint64_t missing = recorded & ~given;
-    bool had_auth_flag = (recorded & PROTECTED_BY_AUTH) != 0;
-    /* After `etcdctl auth enable`, the replicated state itself requires authentication, so the data
-     * is protected without the --auth flag. */
-    bool state_requires_auth = statemachine_auth_enabled(sm);
-    bool lacks_auth = (missing & PROTECTED_BY_AUTH) != 0 && !state_requires_auth;
-    /* Without peer TLS, anyone who can reach the raft port can fetch the whole state, and so bypass
-     * authentication.  If the data requires authentication, a node must therefore not drop the peer
-     * TLS that its cluster has used so far. */
-    bool lacks_peer_tls =
-        (had_auth_flag || state_requires_auth) && (missing & PROTECTED_BY_PEER_TLS) != 0;
-    return (lacks_auth ? PROTECTED_BY_AUTH : 0U) | (lacks_peer_tls ? PROTECTED_BY_PEER_TLS : 0U);
+    /* Data that every client may read needs no protection on the raft port. */
+    if (options->optional.auth)
+        return PROTECTED_BY_AUTH | PROTECTED_BY_PEER_TLS;
+    return protections_required(options) |
+           (options->optional.peer_tls ? PROTECTED_BY_PEER_TLS : 0U);
 }
 
-bool server_check_protections(const struct options *options, const struct statemachine *sm,
-                              struct error_text *why)
+uint64_t protections_lacking(uint64_t covered, struct protected_data data)
 {
-    uint64_t lacking = server_lacking_protections(server_protections(options), sm);
+    uint64_t missing = data.recorded & ~covered;
+    /* After `etcdctl auth enable`, the data is protected without the flag --auth. */
+    if (data.state_requires_auth)
+        return missing & PROTECTED_BY_PEER_TLS;
+    /* Without peer TLS, anyone who can reach the raft port can fetch the whole state, and so bypass
+     * authentication. */
+    return (data.recorded & PROTECTED_BY_AUTH) != 0 ? missing : 0;
+}
+
+bool protections_forbid_peers(const struct options *options)
+{
+    return protections_required(options) == PROTECTED_BY_AUTH && !options->insecure;
+}
+
+enum auth_stance protections_stance(const struct options *options, const struct node *node)
+{
+    /* A witness has no data, and `etcdctl auth enable` protects all nodes whatever their flags. */
+    if (options->witness || options->optional.auth || (node != NULL && node_auth_enabled(node)))
+        return AUTH_STANCE_UNSTATED;
+    return options->auth ? AUTH_STANCE_REQUIRED : AUTH_STANCE_OPEN;
+}
+
+static bool refuse_lacking(uint64_t lacking, struct error_text *why)
+{
     bool lacks_auth = (lacking & PROTECTED_BY_AUTH) != 0;
     bool lacks_peer_tls = (lacking & PROTECTED_BY_PEER_TLS) != 0;
-    if (options->insecure || lacking == 0)
-        return true;
-    bool is_optional =
-        (lacks_auth && options->optional.auth) || (lacks_peer_tls && options->optional.peer_tls);
     return reject(
         why,
-        "this data comes from a cluster that requires authentication, and with these "
-        "flags any user of this machine could read it: start the node with%s%s%s%s; or add "
-        "--insecure to serve the data unprotected",
+        "this data comes from a cluster that requires authentication, and with these flags anyone "
+        "who reaches this node could read it: start the node with%s%s%s; or, to give up that "
+        "protection, start it once with %s",
         lacks_auth ? " --auth --root-token-file=root.token (for a new token: umask 077; holdfast "
                      "keygen > root.token)"
                    : "",
@@ -59,5 +158,24 @@ bool server_check_protections(const struct options *options, const struct statem
         lacks_peer_tls ? " --cluster-key-file=cluster.key (for a new key: holdfast keygen "
                          "cluster.key)"
                        : "",
-        is_optional ? ", and without --optional" : "");
+        lacks_auth ? "--auth --optional=auth" : "that key and --optional=peer-tls");
+}
+
+bool protections_check(const struct options *options, struct protected_data data,
+                       struct error_text *why)
+{
+    uint64_t lacking = protections_lacking(protections_covered(options), data);
+    if (lacking != 0)
+        return refuse_lacking(lacking, why);
+    bool needs_peers = data.has_peers || options->peers.n > 0 || options->join.n > 0 ||
+                       options->discover.kind != DISCOVER_NONE;
+    if (!needs_peers || !protections_forbid_peers(options))
+        return true;
+    return reject(why,
+                  "any user of this machine could pose as a node and read all data, in spite of "
+                  "--auth: %s; or, if all users are trusted, add --insecure",
+                  options->optional.peer_tls
+                      ? "remove peer-tls from --optional"
+                      : "create a key (holdfast keygen cluster.key), and give all nodes "
+                        "--cluster-key-file=cluster.key");
 }

@@ -139,6 +139,9 @@ static bool check_tls(const struct options *out, struct error_text *why)
     if (!is_set(out->tls_client_ca) && (is_set(out->tls_client_crl) || out->tls_client_required))
         return reject(why, "tls-client-crl and tls-client-required need the CA of the clients' "
                            "certificates: add tls-client-ca");
+    if (is_set(out->tls_client_ca) && !out->auth && !out->tls_client_required)
+        return reject(why, "tls-client-ca alone refuses nobody: add tls-client-required to admit "
+                           "only clients with a certificate, or auth to give each its own roles");
     if (peers && is_set(out->cluster_key_file))
         return reject(why, "nodes authenticate with either cluster-key-file or peer-cert, "
                            "peer-key and peer-ca, not both");

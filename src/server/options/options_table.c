@@ -154,10 +154,11 @@ static bool read_path(const struct flag *flag, const char *text, void *at, struc
     return true;
 }
 
+/* A URL can hold a password, so no message repeats it. */
 static bool read_url(const struct flag *flag, const char *text, void *at, struct error_text *why)
 {
     if (strncmp(text, "http://", 7) != 0 && strncmp(text, "https://", 8) != 0)
-        return reject(why, "\"%.100s\" is not a URL such as http://localhost:4318/v1/traces", text);
+        return reject(why, "this is not a URL such as http://localhost:4318/v1/traces");
     return read_path(flag, text, at, why);
 }
 
@@ -243,8 +244,9 @@ const struct flag options_table[] = {
       "serve HTTPS with this certificate (PEM, followed by its intermediate certificates)",
       read_path, AT(tls_cert), .heading = "TLS for clients" },
     { "tls-key", "FILE", "private key of --tls-cert", read_path, AT(tls_key) },
-    { "tls-client-ca", "FILE", "accept client certificates issued by this CA", read_path,
-      AT(tls_client_ca) },
+    { "tls-client-ca", "FILE",
+      "with --auth or --tls-client-required: accept client certificates issued by this CA",
+      read_path, AT(tls_client_ca) },
     { "tls-client-crl", "FILE", "refuse client certificates on this revocation list", read_path,
       AT(tls_client_crl) },
     { "tls-client-required", NULL, "refuse clients without a certificate", flag_true,
@@ -285,8 +287,8 @@ const struct flag options_table[] = {
       AT(peer_crl) },
 
     { "insecure", NULL,
-      "let other machines use the raft port without a key or certificate, and send tokens without "
-      "TLS",
+      "allow unauthenticated nodes and clients from other machines, tokens without TLS, and --auth "
+      "without a cluster key",
       flag_true, AT(insecure), .fallback = "false", .heading = "relaxing security" },
     { "optional", "NAME,...",
       "offer these protections without requiring them, while they are turned on node by node: "

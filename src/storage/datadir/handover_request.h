@@ -27,7 +27,7 @@ struct handover_answer {
     /* The node's settings, which a restore cannot know otherwise. */
     char raft_addr[ADDRESS_MAX + 1];
     uint64_t state_map_bytes;
-    uint64_t protections; /* Bits of enum recorded_protection.  With --insecure, all are set. */
+    uint64_t protections; /* The result of protections_covered for the node's options. */
 };
 
 /* Asks the node that runs in `path` to release the directory until this process exits.  Returns OK

@@ -276,7 +276,8 @@ static int create_directory(const char *path, const struct options *options,
     if (err == OK) {
         print_restored(restore, path);
         warn_of_stale_peers(restore, options, path);
-        if (!restore->is_beside_node && !server_check_protections(options, restore->sm, &why))
+        if (!restore->is_beside_node &&
+            !protections_check(options, protections_of_state(restore->sm), &why))
             printf("Note: %s.\n", why.text);
     }
     /* No flush can still be using these state machines, because data_directory_restore has closed

@@ -124,10 +124,10 @@ int restore_running_take_directory(const char *path, const struct backup_file *b
     if (directory_check_waiting(path, &why) != OK || handover_request(path, &node, &why) != OK)
         return usage_error("%s" UNCHANGED, why.text);
     /* Such a node would refuse to start on the restored data. */
-    uint64_t lacking = server_lacking_protections(node.protections, backup->sm);
+    uint64_t lacking = protections_lacking(node.protections, protections_of_state(backup->sm));
     if (lacking != 0)
         return usage_error("this backup comes from a cluster that requires authentication: start "
-                           "the nodes with %s, or with --insecure" UNCHANGED,
+                           "the nodes with %s" UNCHANGED,
                            (lacking & PROTECTED_BY_AUTH) != 0 ? "--auth" : "--cluster-key-file");
     memcpy(options->raft_addr, node.raft_addr, sizeof options->raft_addr);
     options->state_map_bytes = node.state_map_bytes;

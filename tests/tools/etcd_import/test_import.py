@@ -633,12 +633,10 @@ class Import(unittest.TestCase):
             holdfast("etcd-import", "--dry-run", url, trust, *own), 0, "has 1 key ", "--tls-client-required", "--quota="
         )
 
-        cluster = Cluster(
-            2, f"--tls-cert={cert}", f"--tls-key={key}", f"--tls-client-ca={ca}", f"--root-token-file={secret}"
-        )
+        cluster = Cluster(2, f"--tls-cert={cert}", f"--tls-key={key}", f"--root-token-file={secret}")
         self.addCleanup(cluster.close_and_check_logs)
         first, second = cluster.nodes
-        first.start("--tls-client-required")
+        first.start(f"--tls-client-ca={ca}", "--tls-client-required")
         second.start()
         ours = f"--endpoints=https://{first.http_addr}", *tls, f"--token-file={secret}", "--timeout=60s"
         command = "etcd-import", url, trust, *own, *ours
@@ -647,7 +645,7 @@ class Import(unittest.TestCase):
         )
         self.check(holdfast(*command), 1, "etcd requires client certificates", f"{second.http_addr} does not")
         second.stop()
-        second.start("--auth")
+        second.start(f"--tls-client-ca={ca}", "--tls-client-required")
         wait_for("both serve", lambda: holdfast("list", *ours).returncode == 0)
         with running([PROGRAM, *command, "--follow"], stdout=subprocess.PIPE, text=True) as follower:
             self.read_until(follower, "following etcd")

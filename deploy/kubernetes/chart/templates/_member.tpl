@@ -65,6 +65,8 @@ spec:
         {{- if .Values.auth.enabled }}
         - --auth
         - --root-token-file=/etc/holdfast/root.token
+        {{- else }}
+        - --insecure
         {{- end }}
         {{- range .Values.extraArgs }}
         - {{ . | quote }}

@@ -74,7 +74,8 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
         { "auth_open",
           "the cluster has roles or tokens, but this node gives all clients full "
           "access",
-          "start it with --auth, or protect all nodes with: etcdctl auth enable" },
+          "restart all nodes with --auth --optional=auth, and then without --optional; or protect "
+          "them at once with: etcdctl auth enable" },
         { "importing", "an import from etcd is not finished: it serves no keys",
           "cut over with holdfast etcd-import URL, or undo it with holdfast etcd-import --abort" },
     };

@@ -1,0 +1,224 @@
+"""A missing flag opens no cluster: a node refuses to start, or its peers refuse it."""
+
+import contextlib
+import pathlib
+import re
+import shlex
+import unittest
+
+from support import advice
+from support.auth import ROOT, root_file
+from support.cluster import STABLE_LEADER, Connection, ask, main, wait_for
+from support.commands import failed_start, run
+from support.etcd_auth import add_user, call
+from support.members import Joiner, members, wait_members
+from support.secure_cluster import SecureCluster
+
+MISMATCH = "give --auth to all nodes or to none"
+
+
+class Protections(unittest.TestCase):
+    def prepare(self, n, **more):
+        """Sets self.auth and self.key, the flags of the two protections.  Starts no node."""
+        cluster = SecureCluster(n, lambda _: [], environment=STABLE_LEADER, **more)
+        self.addCleanup(cluster.close_and_check_logs)
+        cluster.make("keygen", "cluster.key")
+        cluster.token, cluster.trusts_local_users = ROOT, False
+        self.auth = "--auth", f"--root-token-file={root_file(cluster)}"
+        self.key = f"--cluster-key-file={cluster.path('cluster.key')}"
+        return cluster
+
+    def start_protected(self, cluster):
+        for node in cluster.nodes:
+            node.start(*self.auth, self.key)
+        return cluster.wait_ready()
+
+    def check(self, node, *flags):
+        return run("server", *node.flags(), *flags, "--check")
+
+    def assert_refused(self, node, flags, message):
+        """Both the check and a start refuse the stopped node."""
+        checked, (status, said) = self.check(node, *flags), failed_start(*node.flags(), *flags)
+        self.assertEqual((checked.returncode, status), (2, 2), said)
+        self.assertIn(message, checked.stderr)
+        self.assertIn(message, said)
+
+
+class Record(Protections):
+    def test_a_node_that_has_required_authentication_does_not_start_without_it(self):
+        cluster = self.prepare(2)
+        self.start_protected(cluster)
+        cluster.nodes.append(Joiner(cluster, "witness", "--witness").start(*self.auth, self.key))
+        wait_members(cluster, ["node1", "node2", "witness"])
+        for node in cluster.nodes:
+            self.assertEqual(self.check(node, self.key).returncode, 2, "beside the running node")
+            self.assertEqual(self.check(node, self.key, *self.auth).returncode, 0)
+        for node in cluster.nodes:
+            node.kill()
+            self.assert_refused(node, [self.key], "start the node with --auth")
+            self.assert_refused(node, [self.key, "--insecure"], "start the node with --auth")
+            self.assert_refused(node, [*self.auth, "--insecure"], "start the node with --cluster-key-file")
+
+    def test_the_record_needs_no_flush_of_the_state(self):
+        cluster = self.prepare(1)
+        node = cluster.nodes[0].start()
+        cluster.wait_ready()
+        self.assertEqual(node.stop(), 0)
+        node.start(*self.auth, "--flush-interval=60s")
+        cluster.wait_ready()
+        node.kill()
+        self.assert_refused(node, [], "start the node with --auth")
+
+    def test_one_optional_run_gives_a_protection_up(self):
+        cluster = self.prepare(1)
+        node = self.start_protected(cluster)
+        for optional, without in (("peer-tls", self.auth), ("auth", ())):
+            self.assertEqual(node.stop(), 0)
+            self.assertEqual(self.check(node, *without).returncode, 2)
+            node.start(*self.auth, self.key, f"--optional={optional}")
+            cluster.wait_ready()
+            node.kill()
+            self.assertEqual(self.check(node, *without).returncode, 0)
+            node.start(*without)
+            cluster.wait_ready()
+        cluster.token = None
+        self.assertEqual(node.get("ready").status, 200)
+
+    def test_a_reload_finds_a_protection_that_was_dropped_from_the_file(self):
+        cluster = self.prepare(1)
+        config = pathlib.Path(cluster.path("conf"))
+        config.write_text("auth = true\n", encoding="utf-8")
+        node = cluster.nodes[0].start(f"--config={config}", self.auth[1])
+        cluster.wait_ready()
+        config.write_text("", encoding="utf-8")
+        self.assertIn("requires authentication", ask(node, "POST", "/admin/reload").json()["refused"])
+        self.assertIn("reload_refused", node.status()["alarms"])
+
+
+class Peers(Protections):
+    def assert_join_is_refused(self, cluster, flags, message):
+        status, said = failed_start(*Joiner(cluster, "new").flags(), *flags)
+        self.assertEqual(status, 2, said)
+        self.assertIn(message, said)
+        self.assertEqual(list(members(cluster)), ["node1"])
+
+    def test_a_node_without_auth_cannot_join_unless_it_is_a_witness(self):
+        cluster = self.prepare(1)
+        self.start_protected(cluster)
+        self.assert_join_is_refused(cluster, [self.key], "requires authentication of clients")
+        self.assert_join_is_refused(cluster, [self.key, "--insecure"], MISMATCH)
+        cluster.nodes.append(Joiner(cluster, "second").start(self.key, *self.auth))
+        wait_members(cluster, ["node1", "second"])
+        cluster.nodes.append(Joiner(cluster, "witness", "--witness").start(self.key))
+        wait_members(cluster, ["node1", "second", "witness"])
+
+    def test_a_node_with_auth_does_not_join_an_open_cluster(self):
+        cluster = self.prepare(1)
+        cluster.nodes[0].start(self.key)
+        cluster.wait_ready()
+        self.assert_join_is_refused(cluster, [self.key, *self.auth], "serves clients without authentication")
+
+    def test_first_members_form_no_cluster_while_one_lacks_auth(self):
+        cluster = self.prepare(3)
+        *protected, careless = cluster.nodes
+        for node in protected:
+            node.start(self.key, *self.auth)
+        careless.start(self.key)
+        wait_for("each node says why", lambda: all(MISMATCH in node.log() for node in cluster.nodes))
+        self.assertEqual(careless.put("key", b"value", "?timeout=100ms").status, 503)
+        self.assertIsNone(cluster.leader())
+        careless.stop()
+        careless.start(self.key, *self.auth)
+        cluster.wait_ready()
+
+    def test_a_member_that_drops_auth_alone_gets_no_more_data(self):
+        cluster = self.prepare(3)
+        self.start_protected(cluster)
+        node = cluster.followers()[0]
+        node.stop()
+        node.start(self.key, *self.auth, "--optional=auth")
+        cluster.wait_ready()
+        node.stop()
+        leader = cluster.wait_ready()
+        self.assertEqual(leader.put("secret", b"value").status, 200)
+        node.start(self.key)
+        wait_for("both refuse", lambda: all("a peer refused this node" in each.log() for each in (node, leader)))
+        self.assertIsNone(node.status()["leader"])
+        self.assertNotEqual(node.get("secret", "?consistency=stale&timeout=100ms").status, 200)
+        self.assertEqual(node.put("key", b"value", "?timeout=100ms").status, 503)
+        self.assertIn(MISMATCH, run("doctor", f"--endpoints={leader.url}", f"--token-file={root_file(cluster)}").stdout)
+
+    def test_after_auth_enable_the_flag_may_differ(self):
+        cluster = self.prepare(2)
+        for node in cluster.nodes:
+            node.start(self.key, self.auth[1])
+        leader = cluster.wait_ready()
+        add_user(leader, b"root")
+        call(leader, "AuthEnable")
+        cluster.wait_applied()
+        leader.stop()
+        leader.start(self.key, *self.auth)
+        cluster.wait_ready()
+
+    def test_auth_without_a_cluster_key_accepts_no_peer(self):
+        cluster = self.prepare(1)
+        node = cluster.nodes[0].start(*self.auth)
+        cluster.wait_ready()
+        for flags in [], ["--learner"], ["--witness"], [*self.auth, "--insecure"]:
+            self.assert_join_is_refused(cluster, flags, "cannot authenticate other nodes")
+        for method, path in ("GET", "/raft/whois"), ("POST", "/raft/control"), ("POST", "/raft/bulk"):
+            with contextlib.closing(Connection(node.raft_port)) as connection:
+                self.assertEqual(connection.request(method, path).code(), "refused")
+
+    def test_auth_without_a_cluster_key_does_not_start_if_it_needs_peers(self):
+        cluster = self.prepare(1)
+        node = cluster.nodes[0]
+        for flags in ["--peers=127.0.0.1:1"], ["--join=127.0.0.1:1"], ["--discover=dns:localhost:1"]:
+            self.assert_refused(node, [*self.auth, *flags], "holdfast keygen cluster.key")
+        self.assertFalse(pathlib.Path(node.data).exists())
+        node.start(*self.auth, "--insecure")
+        cluster.wait_ready()
+        cluster.nodes.append(Joiner(cluster, "second").start(*self.auth, "--insecure"))
+        wait_members(cluster, ["node1", "second"])
+        node.stop()
+        self.assert_refused(node, [*self.auth, "--peers="], "holdfast keygen cluster.key")
+
+
+class ClientPort(Protections):
+    """These tests only check options, and open no port."""
+
+    def test_a_port_that_other_machines_can_reach_needs_a_protection(self):
+        cluster = self.prepare(1)
+        node = cluster.nodes[0]
+        for words in "init", "issue node 127.0.0.1":
+            cluster.make("cert", *words.split())
+        tls = f"--tls-cert={cluster.path('node.crt')}", f"--tls-key={cluster.path('node.key')}"
+        required = *tls, f"--tls-client-ca={cluster.path('ca.crt')}", "--tls-client-required"
+        behind_proxy = "--http-addr=192.0.2.1:1", "--http-listen=127.0.0.1:1"
+        for port in ["--http-listen=0.0.0.0:1"], ["--http-listen=127.0.0.1:1,[::]:2"], behind_proxy:
+            for flags, status in (
+                ((), 2),
+                (tls, 2),
+                (("--witness", "--join=127.0.0.1:1"), 2),
+                ((*required, "--optional=client-tls"), 2),
+                ((*tls, *self.auth, "--optional=auth"), 2),
+                (required, 0),
+                ((*tls, *self.auth), 0),
+                (("--insecure",), 0),
+            ):
+                checked = self.check(node, *port, *flags)
+                self.assertEqual(checked.returncode, status, (port, flags, checked.stderr))
+                self.assertEqual("the client port" in checked.stderr, status == 2, checked.stderr)
+
+    def test_the_advice_for_such_a_port_works(self):
+        cluster = self.prepare(1)
+        flags = "server", "--check", "--http-listen=0.0.0.0:1"
+        said = run(*flags).stderr
+        for command in re.findall(r"holdfast (?:keygen|cert) [^;)]*", said):
+            self.assertEqual(advice.paste(f"cd {shlex.quote(cluster.directory)} && {command}").returncode, 0)
+        advised = re.findall(r"--(?:auth|root-token-file|tls-cert|tls-key)[^\s,;]*", said)
+        cluster.make(*flags, *advised)
+
+
+if __name__ == "__main__":
+    main()
