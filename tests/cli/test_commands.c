@@ -687,11 +687,14 @@ TEST(a_role_is_printed_in_the_syntax_that_sets_it)
     ck_assert_ptr_nonnull(strstr(out, "app read:app/ write=a:b=c all:read admin:members,backup\n"));
 }
 
-TEST(an_undo_at_a_node_of_the_last_release_names_the_plain_revert)
+TEST(an_undo_during_an_upgrade_names_the_plain_revert)
 {
-    fake_respond(fake, 400, NULL, ERROR("bad_request", "false", "not_applied"));
-    ck_assert_int_ne(run("revert", "--undo=8", "--prefix=a b/"), 0);
-    ck_assert_msg(strstr(err, " --to=7 --prefix='a b/'\n") != NULL, "%s", err);
+    fake_respond(fake, 400, NULL, ERROR("bad_request", "false", "not_applied")); /* 0.2.0 */
+    fake_respond(fake, 409, NULL, ERROR("not_finalized", "false", "not_applied"));
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_ne(run("revert", "--undo=8", "--prefix=a b/"), 0);
+        ck_assert_msg(strstr(err, " --to=7 --prefix='a b/'\n") != NULL, "%s", err);
+    }
 }
 
 TEST(token_creation_prints_only_the_secret)

@@ -29,6 +29,7 @@ LINEAR = os.path.join(os.environ.get("top_builddir", "."), "tests/linear/holdfas
 NEW_WRITES = {
     3: [
         ("POST", "/revert", {"prefix": "undone/", "undo": 2}),
+        ("POST", "/revert", {"prefix": "undone/", "undo": 2, "dry_run": True}),
     ],
     NEWEST + 1: [("PUT", "/kv/next/key", {"value": "1"})],
 }

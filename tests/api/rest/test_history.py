@@ -190,7 +190,7 @@ class History(SharedCluster):
             status, screen = run_on_terminal("delete", *self.flags, *words)
             self.assertEqual(status, 0, screen)
             printed = shlex.split(re.search("to undo: (.*)", screen)[1])
-            self.assertEqual(printed, ["holdfast", "revert", self.flags[0], f"--to={revision}", *undo])
+            self.assertEqual(printed, ["holdfast", "revert", self.flags[0], f"--undo={revision + 1}", *undo])
             reverted = run("revert", "--yes", "--timeout=60s", *printed[2:])
             self.assertIsNotNone(self.db.get(key), reverted)
         self.assertNotIn("undo", run_on_terminal("delete", "--prefix=e/none", *self.flags)[1])
