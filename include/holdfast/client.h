@@ -52,9 +52,10 @@
  *
  * The outcome HOLDFAST_UNKNOWN means that a write may or may not have been applied.  Usually the
  * deadline has passed, or the response was lost and the write had no idempotency key, for example
- * because the cluster had no space to store one.  Only the caller can know whether calling again is
- * then safe.  It is safe if both calls have the same `if_revision`, or the same `idempotency_key`
- * of the caller's own.
+ * because the cluster had no space to store one.  (A write whose response holds data, such as a
+ * pop, is refused instead.)  Only the caller can know whether calling again is then safe.  It is
+ * safe if both calls have the same `if_revision`, or the same `idempotency_key` of the caller's
+ * own.
  *
  * NODES.  Any node with data serves any request.  The library connects only to the endpoints that
  * it was opened with, and asks the leader first if that is among them.  A node that has not served
@@ -133,7 +134,7 @@ enum holdfast_error {
     HOLDFAST_UNTRUSTED,
     /* The requested revision is older than the history that the cluster still keeps (HTTP 410). */
     HOLDFAST_COMPACTED,
-    /* The `cancelled` callback in `struct holdfast_lease_options` ended the wait for a lock. */
+    /* A `cancelled` callback ended a batch, a transaction or the wait for a lock. */
     HOLDFAST_CANCELLED,
     /* This process is the child of a fork, and the lease, watch or call belongs to the parent. */
     HOLDFAST_FORKED,
@@ -217,8 +218,14 @@ enum { HOLDFAST_NO_IDEMPOTENCY_KEYS = 1 };
  * the reason to `message` unless that is NULL. */
 enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_options *options,
                                   struct holdfast **out, char message[HOLDFAST_MESSAGE_MAX]);
-/* Closes the handle's connections and frees it.  Does nothing if `db` is NULL. */
+/* Calls holdfast_clean_up for at most a second, closes the handle's connections, and frees it.
+ * Does nothing if `db` is NULL. */
 void holdfast_close(struct holdfast *db);
+/* Frees the large responses that the cluster stores for this handle's finished writes, and gives
+ * back the jobs that its pops with an unknown outcome have claimed.  Sends nothing if there are
+ * none.  Returns false if a job may still be claimed after `timeout_ms` (0: the handle's timeout).
+ * holdfast_close and the renewals of leases call it too. */
+bool holdfast_clean_up(struct holdfast *db, uint32_t timeout_ms);
 
 /* Replaces the token for later requests, for example before it expires.  Returns
  * HOLDFAST_BAD_ARGUMENT and changes nothing if the new token is malformed, or if the handle was
@@ -274,6 +281,14 @@ struct holdfast_call {
      * left of `wait_ms` on another node.  A wait without a limit fails only if the cluster does not
      * answer at all within the timeout. */
     uint64_t wait_ms;
+    /* An optional callback that cancels a batch or a transaction.  It is called with `arg` on the
+     * caller's thread, about once a second and after a signal.  Once it has returned true, it must
+     * keep doing so.  The call then fails with HOLDFAST_CANCELLED, unless its response has arrived.
+     *
+     * A cancelled pop loses no job, but can take one more timeout: if it has claimed jobs, it gives
+     * them back, and if it has deleted a job, it succeeds after all. */
+    bool (*cancelled)(void *arg);
+    void *arg;
 };
 #define HOLDFAST_WAIT_FOREVER UINT64_MAX
 #define HOLDFAST_TTL_KEEP UINT64_MAX
@@ -290,7 +305,9 @@ struct holdfast_call {
       NULL,                                                                                        \
       NULL,                                                                                        \
       NULL,                                                                                        \
-      0 }
+      0,                                                                                           \
+      NULL,                                                                                        \
+      NULL }
 
 /* ---- what a call returns */
 

@@ -206,7 +206,7 @@ static struct curl_slist *make_headers(struct holdfast *db, const struct request
     char type[128], identity[TOKEN_MAX + 32] = "";
     const struct idempotency *idempotency = request->key;
     char key[sizeof(idempotency->key) + 32] = "", done[sizeof(idempotency->done) + 32] = "";
-    if (idempotency != NULL)
+    if (idempotency != NULL && idempotency->key[0] != '\0')
         snprintf(key, sizeof(key), "Idempotency-Key: %s", idempotency->key);
     if (idempotency != NULL && idempotency->done[0] != '\0')
         snprintf(done, sizeof(done), "Idempotency-Done: %s", idempotency->done);
@@ -380,7 +380,7 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
         buffer_format(&url, "&wait=%" PRIu64 "ms&poll=%ums", request->wait_ms, request->poll_ms);
     if (request->resume != NULL)
         buffer_format(&url, "&resume=%s", request->resume);
-    if (request->key != NULL)
+    if (request->key != NULL && request->key->key[0] != '\0')
         buffer_format(&url, "&idempotency_window=%us", request->key->window_s);
     if (request->forbids_redirect && !url.failed)
         buffer_text(&url, strchr(url.data, '?') == NULL ? "?redirect=0" : "&redirect=0");

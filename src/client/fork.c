@@ -105,6 +105,8 @@ static void in_child(void)
          * same list, and will notify the cluster that it can forget those keys, so the child need
          * not. */
         db->n_done = 0;
+        /* The parent also gives back the claims.  The list stays, so that handle_close frees it. */
+        db->n_pops = 0;
     }
     unlock_handles();
     /* The parent took the write lock `in_curl` before the fork.  The child cannot unlock it,

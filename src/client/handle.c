@@ -107,11 +107,47 @@ enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_o
     return HOLDFAST_OK;
 }
 
-void holdfast_close(struct holdfast *db)
+void abandoned_pop_free(struct abandoned_pop *pop)
 {
-    if (db == NULL)
-        return;
+    wipe_secret(pop->token, sizeof pop->token);
+    free(pop);
+}
+
+void handle_add_abandoned_pop(struct holdfast *db, struct abandoned_pop *pop)
+{
+    pthread_mutex_lock(&db->lock);
+    bool fits = db->n_pops < ABANDONED_POPS_MAX;
+    if (fits) {
+        pop->next = db->pops;
+        db->pops = pop;
+        db->n_pops++;
+    }
+    pthread_mutex_unlock(&db->lock);
+    if (!fits)
+        abandoned_pop_free(pop);
+}
+
+struct abandoned_pop *handle_take_abandoned_pop(struct holdfast *db)
+{
+    struct abandoned_pop *pop = NULL;
+    pthread_mutex_lock(&db->lock);
+    if (db->n_pops > 0) {
+        pop = db->pops;
+        db->pops = pop->next;
+        db->n_pops--;
+    }
+    pthread_mutex_unlock(&db->lock);
+    return pop;
+}
+
+void handle_close(struct holdfast *db)
+{
     fork_remove_handle(db);
+    while (db->pops != NULL) {
+        struct abandoned_pop *pop = db->pops;
+        db->pops = pop->next;
+        abandoned_pop_free(pop);
+    }
     while (db->idle != NULL) {
         struct connection *connection = db->idle;
         db->idle = connection->next;

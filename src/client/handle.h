@@ -14,10 +14,22 @@ enum {
     /* The most idempotency keys of finished writes that are queued.  Further keys are left to
      * expire in the cluster. */
     DONE_MAX = 256,
+    /* The most abandoned pops that are remembered.  The claims of further ones are left to expire.
+     */
+    ABANDONED_POPS_MAX = 256,
+};
+
+/* A request that may have claimed jobs which the application never got (clean_up.c). */
+struct abandoned_pop {
+    struct abandoned_pop *next;
+    char key[GENERATED_KEY_SIZE + 1], token[TOKEN_MAX + 1];
+    bool means_all_keys;
+    size_t body_size;
+    char request[]; /* The target with its NUL, and then the body. */
 };
 
 struct holdfast {
-    /* Protects the fields from `nodes` to `n_done`.  It is never held during a request. */
+    /* Protects the fields from `nodes` to `n_pops`.  It is never held during a request. */
     pthread_mutex_t lock;
     struct nodes nodes;
     struct connection *idle;
@@ -29,6 +41,9 @@ struct holdfast {
      * Idempotency-Done header, so that the cluster can drop the stored results. */
     char done[DONE_MAX][GENERATED_KEY_SIZE + 1];
     uint32_t n_done;
+    bool has_large_done; /* True if `done` may have the key of a large response. */
+    struct abandoned_pop *pops;
+    uint32_t n_pops;
 
     /* fork.c links all open handles through this pointer, under a lock of its own. */
     struct holdfast *next;
@@ -43,6 +58,15 @@ struct holdfast {
     bool (*read_token)(void *arg, char *out, size_t size);
     void *read_token_arg;
 };
+
+/* Frees the handle, and sends no request. */
+void handle_close(struct holdfast *db);
+
+/* Takes ownership of `pop`. */
+void handle_add_abandoned_pop(struct holdfast *db, struct abandoned_pop *pop);
+/* Returns NULL if there is none.  The caller frees the pop, or adds it again. */
+struct abandoned_pop *handle_take_abandoned_pop(struct holdfast *db);
+void abandoned_pop_free(struct abandoned_pop *pop);
 
 unsigned handle_token_version(struct holdfast *db);
 /* If `result` is a refusal of the token, asks the application for the current one.  Returns

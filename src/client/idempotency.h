@@ -35,16 +35,20 @@ const char *idempotency_begin(struct holdfast *db, const struct request *request
  *   KEY_USUAL_RULES   applies its usual rules for retries
  *   KEY_SEND_AGAIN    repeats the write with the same idempotency key
  *   KEY_SEND_WITHOUT  repeats the write without an idempotency key, because the cluster
- *                     cannot store any more of those keys */
+ *                     cannot store any more of those keys, and the response holds no data */
 enum idempotency_action { KEY_USUAL_RULES, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
 /* Decides whether and how to repeat a write.  Call it after each attempt, with the attempt's result
  * in `r`. */
 enum idempotency_action idempotency_next_action(struct idempotency *key,
+                                                const struct request *request,
                                                 const struct holdfast_result *r);
 /* Call this after the last attempt of a write.  Sets `r->outcome` to HOLDFAST_UNKNOWN if an earlier
  * attempt may have been applied, and the last response does not say whether it was.
  *
  * If the idempotency key is no longer needed, adds it to `db->done`. */
-void idempotency_end(struct holdfast *db, struct idempotency *key, struct holdfast_result *r);
+void idempotency_end(struct holdfast *db, const struct request *request, struct idempotency *key,
+                     struct holdfast_result *r);
+/* Returns true if `db->done` may have the key of a response that is too large to leave behind. */
+bool idempotency_has_large_done(struct holdfast *db);
 
 #endif

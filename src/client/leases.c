@@ -162,7 +162,11 @@ static void *renew_loop(void *arg)
         if (left_ms > renew_at_left_ms) {
             pause_ms = left_ms - renew_at_left_ms;
         } else {
-            holdfast_result_free(renew(lease, left_ms - safety_margin_ms(lease)));
+            struct holdfast_result *r = renew(lease, left_ms - safety_margin_ms(lease));
+            /* The renewal has also kept alive any claim that the application does not know of. */
+            if (r->error == HOLDFAST_OK)
+                holdfast_clean_up(lease->db, (uint32_t)min_u64(interval_ms, lease->db->timeout_ms));
+            holdfast_result_free(r);
             pause_ms = RENEW_AGAIN_MS;
         }
     }
@@ -335,7 +339,9 @@ static struct holdfast_result *request_lock(struct holdfast_lease *lease,
     if (!body.failed)
         /* buffer_json_bytes began with a comma.  Replace it by the object's opening brace. */
         body.data[0] = '{';
-    const struct cancel cancel = { lease->options.cancelled, lease->options.arg };
+    const struct cancel cancel = { .wanted = lease->options.cancelled,
+                                   .arg = lease->options.arg,
+                                   .leaves_queue = true };
     struct request request =
         request_write("POST", "application/json", holdfast_bytes(body.data, body.size));
     request.wait_ms = wait_ms >= WAIT_MIN_MS ? wait_ms : 0;

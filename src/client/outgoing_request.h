@@ -7,11 +7,12 @@
 
 struct idempotency;
 
-/* Lets the application cancel a request that is waiting at a node.  Only lock requests use this so
- * far.  The library polls `wanted`, which returns true once the request should be cancelled. */
+/* Lets the application cancel a request that is waiting at a node.  The library polls `wanted`,
+ * which returns true once the request should be cancelled. */
 struct cancel {
     bool (*wanted)(void *arg);
     void *arg;
+    bool leaves_queue; /* True for a lock request, whose place in the queue must be given up. */
 };
 
 struct request {
@@ -54,6 +55,13 @@ struct request {
     const struct holdfast_sink *sink;
     /* The idempotency key to send, or NULL.  retry.c sets it for each attempt. */
     const struct idempotency *key;
+    /* If not NULL, the request is sent with the idempotency key and the token of this earlier call,
+     * whose outcome is unknown. */
+    const struct idempotency *earlier_key;
+    /* If not NULL, this receives the call's idempotency key.  The caller must wipe its token. */
+    struct idempotency *last_key;
+    /* True if the request exists only to carry the header Idempotency-Done. */
+    bool only_acknowledges;
     const struct cancel *cancel; /* NULL if the request cannot be cancelled. */
     /* Called with the last error whenever all nodes have failed and are about to be tried again.
      * May be NULL. */

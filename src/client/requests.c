@@ -8,7 +8,9 @@
 #include <base/encoding/base64.h>
 #include <base/encoding/json_tree.h>
 #include <base/slice.h>
+#include <client/clean_up.h>
 #include <client/handle.h>
+#include <client/idempotency.h>
 #include <client/result_memory.h>
 #include <client/retry.h>
 
@@ -108,18 +110,38 @@ static struct holdfast_result *refuse_prefix(struct holdfast_bytes prefix, const
     return result_failure(HOLDFAST_BAD_ARGUMENT, why);
 }
 
+static void run_and_parse(struct holdfast *db, const struct request *request,
+                          const struct holdfast_call *call, enum response_kind kind,
+                          struct result *result)
+{
+    call_run(db, request, call, result);
+    if (result->public.error == HOLDFAST_OK && !result->failed)
+        response_fill(result, kind);
+}
+
+static void run_operations(struct holdfast *db, struct request request,
+                           const struct holdfast_call *call, struct result *result)
+{
+    const struct cancel cancel = { .wanted = call->cancelled, .arg = call->arg };
+    struct idempotency key = { 0 };
+    request.cancel = cancel.wanted != NULL ? &cancel : NULL;
+    request.last_key = &key;
+    run_and_parse(db, &request, call, RESPONSE_BATCH, result);
+    clean_up_after_operations(db, &request, &key, call->timeout_ms, result);
+    wipe_secret(key.token, strlen(key.token));
+}
+
 struct holdfast_result *request_run(struct holdfast *db, struct request request,
                                     struct buffer *target, struct buffer *body,
                                     const struct holdfast_call *call, enum response_kind kind)
 {
     bool out_of_memory = target->failed || (body != NULL && body->failed);
     struct result *result = out_of_memory ? NULL : result_new();
-    if (result != NULL) {
-        request.target = target->data;
-        call_run(db, &request, call, result);
-        if (result->public.error == HOLDFAST_OK && !result->failed)
-            response_fill(result, kind);
-    }
+    request.target = target->data;
+    if (result != NULL && kind == RESPONSE_BATCH)
+        run_operations(db, request, call, result);
+    else if (result != NULL)
+        run_and_parse(db, &request, call, kind, result);
     buffer_free(target);
     if (body != NULL)
         buffer_free(body);

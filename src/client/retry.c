@@ -407,7 +407,7 @@ static enum verdict try_node(struct client_call *call, const char *node, uint64_
     struct result before;
     bool alone = has_single_node(call);
     struct request request = *call->request;
-    request.key = call->key.key[0] != '\0' ? &call->key : NULL;
+    request.key = call->key.key[0] != '\0' || request.only_acknowledges ? &call->key : NULL;
     uint64_t wait_ms = saturating_sub(call->wait_until_ms, now);
     request.wait_ms = wait_ms > 0 ? min_u64(max_u64(wait_ms, WAIT_MIN_MS), WAIT_MAX_MS) : 0;
     request.poll_ms = call->poll_ms;
@@ -437,7 +437,8 @@ static enum verdict try_node(struct client_call *call, const char *node, uint64_
                                ? handle_response(call, node, &exchange)
                                : handle_failure(call, node, &exchange);
     buffer_free(&exchange.body);
-    enum idempotency_action next = idempotency_next_action(&call->key, &call->result->public);
+    enum idempotency_action next =
+        idempotency_next_action(&call->key, call->request, &call->result->public);
     bool has_new_token = switch_token(call);
     if (verdict == CALL_DONE)
         result_clear(&before); /* No earlier error may hide why the call has ended. */
@@ -693,7 +694,7 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
     while (!is_inherited(&call) && prepare_next_poll(&call));
     bool may_be_queued = call.key.outcome_unknown || call.resume[0] != '\0';
     if (may_be_queued && result->public.error != HOLDFAST_OK && !is_inherited(&call) &&
-        request_is_cancelled(request))
+        request_is_cancelled(request) && request->cancel->leaves_queue)
         withdraw(&call);
     if (is_inherited(&call)) {
         /* One of the application's callbacks has forked during this call, and we are the child.
@@ -704,6 +705,8 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
         wipe_secret(call.key.token, sizeof(call.key.token));
         return;
     }
-    idempotency_end(db, &call.key, &result->public);
+    if (request->last_key != NULL)
+        *request->last_key = call.key;
+    idempotency_end(db, request, &call.key, &result->public);
     connection_return(db, call.connection);
 }

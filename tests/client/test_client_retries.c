@@ -211,6 +211,71 @@ TEST(a_refused_idempotency_key_is_dropped_only_if_that_is_safe)
     ck_assert_str_eq(sent(4, "Idempotency-Key"), "");
 }
 
+/* ---- pops that were given up */
+
+#define CLAIM "{\"operations\":[{\"type\":\"pop\",\"prefix\":\"j/\",\"to\":\"c/\",\"ttl\":\"1h\"}]}"
+#define TXN_DONE "{\"succeeded\":true,\"revision\":1,\"results\":[]}"
+
+/* Only `b` gets the pop, and hangs up. */
+static void abandon_claim(void)
+{
+    struct holdfast_call call = HOLDFAST_CALL_INIT;
+    call.node = fake_url(b);
+    if (fake_count(b) == 0)
+        fake_add(b, (struct fake_step){ .kind = FAKE_CLOSE, .forever = true });
+    struct holdfast_result *r = holdfast_batch_json(db, holdfast_text(CLAIM), &call);
+    expect_end(r, HOLDFAST_BROKEN_ANSWER, HOLDFAST_UNKNOWN);
+    holdfast_result_free(r);
+}
+
+static bool was_settled(void)
+{
+    for (unsigned i = 0; i < fake_count(a); i++)
+        if (strncmp(fake_request(a, i).target, "/txn", strlen("/txn")) == 0)
+            return true;
+    return false;
+}
+
+TEST(the_renewal_of_a_lease_settles_an_abandoned_claim)
+{
+    const struct holdfast_lease_options options = { .size = sizeof options, .ttl_ms = 4000 };
+    struct holdfast_lease *lease;
+    fake_add(a, (struct fake_step){
+                    .status = 200, .body = "{\"lease\":\"0000000000000001\"}", .forever = true });
+    open_a(PATIENT_MS);
+    holdfast_result_free(holdfast_lease_open(db, &options, &lease));
+    ck_assert_ptr_nonnull(lease);
+    abandon_claim();
+    for (uint64_t deadline_ms = now_ms() + PATIENT_MS; !was_settled(); usleep(10000))
+        ck_assert_uint_lt(now_ms(), deadline_ms);
+    holdfast_result_free(holdfast_lease_close(lease));
+}
+
+TEST(an_abandoned_claim_is_remembered_until_a_node_answers)
+{
+    open_a(PATIENT_MS);
+    abandon_claim();
+    fake_add(a, (struct fake_step){ .kind = FAKE_SILENT });
+    ck_assert(!holdfast_clean_up(db, 500));
+    fake_add(a, (struct fake_step){ .status = 200, .body = TXN_DONE, .forever = true });
+    ck_assert(holdfast_clean_up(db, 0));
+    unsigned count = fake_count(a);
+    const char *key = sent(count - 1, "Idempotency-Key");
+    ck_assert(key[0] != '\0' && strstr(fake_request(b, 0).headers, key) != NULL);
+    ck_assert(holdfast_clean_up(db, 0));
+    ck_assert_uint_eq(fake_count(a), count);
+}
+
+LOOP_TEST(at_most_256_abandoned_claims_are_remembered, 256, 258)
+{
+    fake_add(a, (struct fake_step){ .status = 200, .body = TXN_DONE, .forever = true });
+    open_a(PATIENT_MS);
+    for (int i = 0; i < _i; i++)
+        abandon_claim();
+    ck_assert(holdfast_clean_up(db, 0));
+    ck_assert_uint_eq(fake_count(a), 256);
+}
+
 /* ---- what is not (the outcome must be reported truthfully) */
 
 TEST(a_write_whose_connection_broke_has_an_unknown_outcome_and_no_retry)

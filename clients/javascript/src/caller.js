@@ -3,6 +3,8 @@
 // All attempts of a write carry the same Idempotency-Key, so the cluster applies it at most once.
 // A later write acknowledges the key, which frees its entry in the cluster.  That is only safe if
 // every attempt was answered: one that is still in flight would be applied as a new write.
+// A few large responses can fill the cluster's space for them, and then pops are refused.  So if no
+// write follows a large response soon, an empty transaction acknowledges it.
 //
 // A request that waits is sent as a series of short polls.  So no proxy times out, a node that hangs
 // is noticed, and a client that hangs loses its place in the queue of a lock.
@@ -29,6 +31,7 @@ import { now, sleepUntil, stopwatch } from "./timers.js";
  * @property {boolean} [allKeys] Confirms to the node that an empty prefix is no mistake.
  * @property {string} [idempotencyKey] A key that the application has chosen, or that was used before.
  * @property {string} [token] The token with which `idempotencyKey` was used before.
+ * @property {string} [done] The Idempotency-Done of a request without a key of its own.
  * @property {boolean} [isKeyBrief] True if `idempotencyKey` will not be used again.
  * @property {boolean} [claims] True if its result may be needed long after it, to give claims back.
  * @property {(state: Unfinished) => void} [onUnfinished] Called before the call fails or is aborted,
@@ -47,6 +50,7 @@ import { now, sleepUntil, stopwatch } from "./timers.js";
  * @property {number} status
  * @property {Exchange} exchange
  * @property {any} json The bytes of the body if that is not JSON.
+ * @property {number} [size] Of the body.
  * @property {() => number} sinceSent The milliseconds since the attempt that was answered began.
  */
 /**
@@ -82,6 +86,10 @@ const PAUSE_MIN_MS = 5,
   PAUSE_MAX_MS = 500;
 const DONE_PER_REQUEST = 16,
   DONE_MAX = 4096;
+const SMALL_RESPONSE_MAX = 1024,
+  LARGE_WAIT_MS = 100;
+// A dead cluster delays the exit of the process by this long.
+const ACKNOWLEDGE_MS = 1000;
 // A short-lived program never acknowledges its keys, so the cluster is first asked to keep a key only
 // this much longer than the call lasts.  The node's own window limits the full one.
 const WINDOW_SLACK_MS = 300_000,
@@ -153,6 +161,21 @@ const unanswered = (request, { maybeSent, untrusted }, message) => ({
   outcome: maybeSent && request.kind !== "read" ? "unknown" : "not_applied",
 });
 
+/**
+ * True if the response can hold keys or values that the request does not: a job, a value from before the write, a
+ * counter's sum, or an appended key's name.  Only the stored response can give those again, so such a write is never
+ * sent without its idempotency key.  Leases, locks and tokens do not count: a lease or a lock that nobody knows of
+ * expires, and the cluster never stores a token's secret.
+ * @param {Request} request
+ */
+function returnsData({ body }) {
+  if (!body || isBytes(body)) return false;
+  const operations = /** @type {Array<{ type: string }>} */ (
+    [body.operations, body.then, body.else].flatMap(list => list ?? [])
+  );
+  return operations.some(({ type }) => !["set", "touch", "delete", "delete_prefix"].includes(type));
+}
+
 /** @param {Call} call */
 const mayBeDoubled = ({ request, maybeApplied }) => maybeApplied && ["keyed", "once"].includes(request.kind);
 
@@ -162,6 +185,9 @@ export class Caller {
   #closing = new AbortController();
   /** @type {string[]} The idempotency keys that later writes may acknowledge. */
   #done = [];
+  /** @type {string | undefined} The newest key in `#done` that has a large response. */
+  #large;
+  #willAcknowledge = false;
   #pool = new Pool();
   #urgentPool = new Pool();
   chores = new Chores(this);
@@ -228,8 +254,8 @@ export class Caller {
 
   /** @param {Call} call */
   async #send(call) {
-    if (call.request.kind === "keyed" && this.#done.length > 0)
-      call.headers["Idempotency-Done"] = this.#done.splice(0, DONE_PER_REQUEST).join(" ");
+    const done = call.request.kind === "keyed" ? this.#takeDone() : call.request.done;
+    if (done) call.headers["Idempotency-Done"] = done;
     for (;;) {
       this.#throwIfStopped(call);
       // The cluster stores idempotency keys per token, so with another token it would apply a write again.
@@ -238,7 +264,7 @@ export class Caller {
       const response = await this.#attempt(node, call).catch(error => this.#prepareRetry(node, call, error));
       if (!response) continue;
       if (!call.request.waitMs || response.status !== STILL_WAITING) {
-        this.#finish(call);
+        this.#finish(call, response.size);
         return response;
       }
       Object.assign(call, freshTimes(call.request, call.waitEnd, call.timeoutMs), { resume: response.json.resume });
@@ -358,6 +384,7 @@ export class Caller {
       request.kind === "keyed" &&
       request.idempotencyKey === undefined &&
       !maybeApplied &&
+      !returnsData(request) &&
       !this.#transport.mayResend
     );
   }
@@ -366,10 +393,47 @@ export class Caller {
    * Lets a later write acknowledge the call's idempotency key, if no attempt can still be in flight.
    * @param {Call} call
    */
-  #finish({ request, headers, maybeApplied }) {
+  #finish({ request, headers, maybeApplied }, size = 0) {
     const isOwnKey = request.kind === "keyed" && request.idempotencyKey === undefined;
-    if (isOwnKey && !maybeApplied && !this.#transport.mayResend && this.#done.length < DONE_MAX)
-      this.#done.push(headers["Idempotency-Key"]);
+    if (!isOwnKey || maybeApplied || this.#transport.mayResend || this.#done.length >= DONE_MAX) return;
+    this.#done.push(headers["Idempotency-Key"]);
+    if (size <= SMALL_RESPONSE_MAX || !returnsData(request)) return;
+    this.#large = headers["Idempotency-Key"];
+    if (this.#willAcknowledge) return;
+    this.#willAcknowledge = true;
+    this.chores.add(other => this.#acknowledgeLarge(other));
+  }
+
+  /** Returns the next value of the header Idempotency-Done, or "". */
+  #takeDone() {
+    const keys = this.#done.splice(0, DONE_PER_REQUEST);
+    if (this.#large && keys.includes(this.#large)) this.#large = undefined;
+    return keys.join(" ");
+  }
+
+  /**
+   * A newer large response adds this chore again, and gets its own time.
+   * @param {Caller} other
+   */
+  async #acknowledgeLarge(other) {
+    const large = this.#large;
+    this.#willAcknowledge = false;
+    await sleepUntil(now() + LARGE_WAIT_MS, [this.closed]);
+    try {
+      while (large && this.#large === large) {
+        const done = this.#takeDone();
+        await other.call({
+          kind: "repeatable",
+          method: "POST",
+          path: "/txn",
+          body: {},
+          done,
+          timeoutMs: ACKNOWLEDGE_MS,
+        });
+      }
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error; // Otherwise the responses expire.
+    }
   }
 
   /**
@@ -411,7 +475,7 @@ export class Caller {
       call.query.redirect = 0; // The leader may be no endpoint, so this node must forward.
       return this.#attempt(node, call);
     }
-    if (status < 300) return { node, status, exchange, json, sinceSent };
+    if (status < 300) return { node, status, exchange, json, sinceSent, size: bytes.length };
     if (typeof json?.error?.code === "string") throw errorFrom(json.error, status);
     const details = unanswered(
       request,

@@ -1,4 +1,4 @@
-// Cleans up after calls that were aborted or have failed, without delaying them.  A chore outlasts `close`.
+// Cleans up after calls, without delaying them.  A chore outlasts `close`.
 import { HoldfastError, UnavailableError } from "./errors.js";
 import { now, sleepUntil } from "./timers.js";
 

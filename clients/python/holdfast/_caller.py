@@ -10,7 +10,6 @@ is noticed, and a client that hangs loses its place in the queue of a lock.
 
 from __future__ import annotations
 
-import collections
 import contextlib
 import json
 import math
@@ -23,6 +22,7 @@ from typing import Any, NamedTuple
 
 from ._chores import Chores
 from ._credentials import Certificates, Token
+from ._done_keys import LARGE_WAIT_S, SMALL_RESPONSE_MAX, DoneKeys
 from ._errors import REFUSALS, Error, Unavailable, error_from
 from ._fork import this_process
 from ._http import Connection
@@ -33,7 +33,7 @@ from ._values import Json, duration, to_bytes, visible_ascii
 
 _ATTEMPT_S = 2.0  # doubles whenever an attempt times out
 _PAUSE_MIN_S, _PAUSE_MAX_S = 0.005, 0.5
-_DONE_PER_REQUEST, _DONE_MAX = 16, 4096
+_ACKNOWLEDGE_S = 1.0  # a dead cluster delays the exit of the process by this long
 _WAIT_MIN_S, _WAIT_MAX_S = 0.1, 600.0  # what a node accepts in ?wait= and ?poll=
 POLL_S = 5.0
 _STILL_WAITING = 202
@@ -51,6 +51,7 @@ class Request:
     keyed: bool = False  # needs an Idempotency-Key to be repeated safely
     key: str | None = None  # chosen by the application, or used before
     token: str | None = None  # the one with which `key` was used before
+    done: str = ""  # the Idempotency-Done of a request without a key of its own
     brief_key: bool = False  # `key` will not be used again
     claims: bool = False  # its result may be needed long after it, to give claims back
     no_retry: bool = False  # cannot be repeated safely
@@ -92,6 +93,7 @@ class Response(NamedTuple):
     status: int
     json: Any
     sent: float  # when the attempt that was answered began
+    size: int = 0  # of the body
 
 
 def _ask_to_wait(request: Request, wait_end: float, poll: float) -> float:
@@ -108,8 +110,22 @@ def _first_attempt_s(request: Request, timeout: float) -> float:
     return min(_ATTEMPT_S, timeout / 3, request.poll)
 
 
-def _refuses_keys(error: Error) -> bool:
-    return error.code == "too_many_idempotency_keys"
+def _returns_data(request: Request) -> bool:
+    """The response can hold keys or values that the request does not.
+
+    That is a job, a value from before the write, a counter's sum, or an appended key's name. Only the
+    stored response can give those again, so such a write is never sent without its idempotency key.
+    Leases, locks and tokens do not count: a lease or a lock that nobody knows of expires, and the
+    cluster never stores a token's secret.
+    """
+    body = request.body if isinstance(request.body, dict) else {}
+    operations = (each for name in ("operations", "then", "else") for each in body.get(name, ()))
+    return any(each.get("type") not in ("set", "touch", "delete", "delete_prefix") for each in operations)
+
+
+def _may_drop_key(request: Request, error: Error) -> bool:
+    is_own_key = request.keyed and not request.key
+    return error.code == "too_many_idempotency_keys" and is_own_key and not _returns_data(request)
 
 
 def _is_stored(error: Error) -> bool:
@@ -124,7 +140,7 @@ class Caller:
         self.io, self.nodes, self.timeout = io, nodes, timeout
         self.closed = io.flag()
         self._tls, self._token = tls, token
-        self._done: collections.deque[str] = collections.deque(maxlen=_DONE_MAX)
+        self._done = DoneKeys()
         self._process = this_process()
         self._pool, self._urgent_pool = Pool(io), Pool(io)
         self._waiting: set[Connection] = set()
@@ -176,7 +192,7 @@ class Caller:
         return await pool.run(lambda: self._send(request, wait_end, timeout), admit_by)
 
     async def _send(self, request: Request, wait_end: float, timeout: float) -> Response:
-        headers = self._key_headers(request) if request.keyed else {}
+        headers = self._key_headers(request)
         request.sent_key = headers.get("Idempotency-Key")
         # A wait without a limit outlasts any outage, so it would hide a wrong address for ever.
         # It begins with a brief poll, which must be answered within the timeout.
@@ -201,7 +217,7 @@ class Caller:
                 self.check_process(_doubtful_outcome(request))
                 # A node reports "applied" if it lacks the memory to send the results of a write.
                 request.in_doubt = maybe_applied = maybe_applied or error.outcome != "not_applied"
-                if request.keyed and not request.key and not maybe_applied and _refuses_keys(error):
+                if not maybe_applied and _may_drop_key(request, error):
                     del request.query["idempotency_window"]
                     request.keyed, request.no_retry = False, True
                     return await self._send(request, wait_end, timeout)
@@ -229,7 +245,7 @@ class Caller:
                 continue
             if not request.wait or response.status != _STILL_WAITING:
                 request.result = response.json
-                self._finished(request, headers, maybe_applied)
+                self._finished(request, headers, maybe_applied, response.size)
                 return response
             request.query["resume"], request.in_doubt = response.json["resume"], maybe_applied
             deadline, poll = wait_end + timeout, request.poll
@@ -246,16 +262,26 @@ class Caller:
         return error.code == "unauthenticated" and self._token.has_file and (request.urgent or request.streams)
 
     def _key_headers(self, request: Request) -> dict[str, str]:
-        key = secrets.token_hex(16) if request.key is None else visible_ascii("key", request.key)
-        done: list[str] = []
-        with contextlib.suppress(IndexError):
-            while len(done) < _DONE_PER_REQUEST:
-                done.append(self._done.popleft())
-        return {"Idempotency-Key": key} | ({"Idempotency-Done": " ".join(done)} if done else {})
+        key, done = "", request.done
+        if request.keyed:
+            key = secrets.token_hex(16) if request.key is None else visible_ascii("key", request.key)
+            done = self._done.take()
+        return {name: text for name, text in (("Idempotency-Key", key), ("Idempotency-Done", done)) if text}
 
-    def _finished(self, request: Request, headers: dict[str, str], maybe_applied: bool) -> None:
+    def _finished(self, request: Request, headers: dict[str, str], maybe_applied: bool, size: int = 0) -> None:
         if request.keyed and request.key is None and not maybe_applied:
-            self._done.append(headers["Idempotency-Key"])
+            is_large = size > SMALL_RESPONSE_MAX and _returns_data(request)
+            self._done.add(headers["Idempotency-Key"], is_large)
+            if is_large:
+                self.chores.add_once(self._acknowledge_large)
+
+    async def _acknowledge_large(self, other: Caller) -> None:
+        """A newer large response has added this chore again, and gets its own time."""
+        large = self._done.large
+        await other.closed.wait_until(now() + LARGE_WAIT_S)
+        with contextlib.suppress(Error):  # the responses then expire
+            while large and self._done.large == large and (done := self._done.take()):
+                await other.call(Request("POST", "/txn", body={}, done=done, timeout=_ACKNOWLEDGE_S))
 
     async def _connect(self, node: Endpoint, deadline: float) -> Connection:
         tls = self._tls.context() if node.scheme == "https" else None
@@ -312,7 +338,7 @@ class Caller:
             request.query["redirect"] = 0  # the leader may be no endpoint, so this node must forward
             return await self._attempt(node, request, headers, attempt_s, answer_by, deadline)
         if status < 300:
-            return Response(node, connection, status, answer, sent)
+            return Response(node, connection, status, answer, sent, len(body))
         if isinstance(answer, dict) and isinstance(answer.get("error"), dict):
             raise error_from({"code": "unknown"} | answer["error"], status)
         details = _unanswered(request, f"{node.authority}: status {status}: {body[:200]!r}")

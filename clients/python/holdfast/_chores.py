@@ -1,4 +1,4 @@
-"""Cleans up after calls that were cancelled or have failed, without delaying them.
+"""Cleans up after calls, without delaying them.
 
 A chore outlasts its task, its event loop and `close`. It even delays the exit of the process.
 """
@@ -35,7 +35,13 @@ class Chores:
         self._queue.append(chore)
         # The interpreter closes abandoned coroutines at its very end, when no thread can start.
         if not self._working.locked() and not sys.is_finalizing():
-            threading.Thread(target=self._run, name="holdfast", daemon=False).start()
+            with contextlib.suppress(RuntimeError):  # nor in an exit handler, which must still get its result
+                threading.Thread(target=self._run, name="holdfast", daemon=False).start()
+
+    def add_once(self, chore: Chore) -> None:
+        """Adds the chore, unless it is still waiting for its turn."""
+        if chore not in self._queue.copy():
+            self.add(chore)
 
     def _run(self) -> None:
         while self._queue and self._working.acquire(blocking=False):

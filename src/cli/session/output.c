@@ -105,6 +105,9 @@ static const char *hint_for(const struct session *session, const struct holdfast
                "node (--endpoints) if this one does not respond";
     if (result->outcome == HOLDFAST_UNKNOWN)
         return "the write may have been applied: get the key before you write again";
+    if (strcmp(result->code, "too_many_idempotency_keys") == 0)
+        return "nothing was changed; try again when stored responses have expired, usually within "
+               "five minutes; on a full disk, delete keys first";
     if (strcmp(result->code, "timeout") == 0)
         return "try again, or allow more time with --timeout, up to the node's --max-timeout";
     if (result->hint[0] != '\0')

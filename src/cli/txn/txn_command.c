@@ -11,6 +11,7 @@
 #include <cli/session/output.h>
 #include <cli/session/session.h>
 #include <cli/session/split_words.h>
+#include <cli/txn/interruptible.h>
 #include <cli/txn/operations.h>
 #include <holdfast/client.h>
 
@@ -133,7 +134,9 @@ static int show(struct session *session, bool is_txn, struct holdfast_result *re
     for (size_t i = 0; i < result->n_ops; i++)
         if (result->ops[i].type == HOLDFAST_OP_LIST)
             secret_output(stdout);
+    interruptible_end(session);
     int status = client_show(session, result, is_txn ? print_txn : print_ops);
+    interruptible_exit_if_signalled();
     return failed ? COMMAND_FAILED : status;
 }
 
@@ -153,6 +156,7 @@ static int send_all(struct session *session, const struct operations *all)
     txn.n_then = all->n[THEN];
     txn.else_ops = all->ops + all->n[THEN];
     txn.n_else = all->n[ELSE];
+    interruptible_begin(session);
     return show(session, all->is_txn,
                 all->is_txn ? holdfast_txn(session->db, &txn, &session->call)
                             : holdfast_batch(session->db, all->ops, all->n[THEN], &session->call));
@@ -160,6 +164,7 @@ static int send_all(struct session *session, const struct operations *all)
 
 static int send_json(struct session *session, bool is_txn, struct holdfast_bytes json)
 {
+    interruptible_begin(session);
     return show(session, is_txn,
                 is_txn ? holdfast_txn_json(session->db, json, &session->call)
                        : holdfast_batch_json(session->db, json, &session->call));

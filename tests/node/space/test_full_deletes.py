@@ -158,9 +158,6 @@ class FullStore(unittest.TestCase):
                 "Python, a prefix": lambda prefix, _: self.db.delete_prefix(prefix),
                 "Python, a batch": lambda _, keys: self.db.batch(deletes(keys)),
                 "Python, a long batch": lambda _, keys: self.db.batch(deletes(keys + ["absent"] * 2 * LONG_BATCH)),
-                "Python, a claimed job": lambda prefix, _: self.db.delete(
-                    self.db.pop(prefix, to="running/" + prefix, ttl=3600).key
-                ),
                 "command line, one key": lambda _, keys: self.command("delete", keys[0]),
                 "command line, a prefix": lambda prefix, _: self.command("delete", f"--prefix={prefix}"),
                 "command line, a batch": lambda _, keys: command_line_batch(keys),
@@ -176,6 +173,11 @@ class FullStore(unittest.TestCase):
         self.expect_client_deletes()
         if with_own_keys:
             self.expect_rest_deletes(new_key)
+            self.expect_all_delete({"Python, a claimed job": self.claim_and_delete})
+
+    def claim_and_delete(self, prefix, _):
+        """A pop needs space for its response, because a client never sends it without its idempotency key."""
+        return self.db.delete(self.db.pop(prefix, to="running/" + prefix, ttl=3600).key)
 
     def store_results_until_refused(self, keys, length):
         """Each batch of `length` operations deletes one of the keys, and its result is never acknowledged."""
