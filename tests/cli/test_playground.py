@@ -24,14 +24,18 @@ window.missed = 0;
 window.fetch = (url, options) =>
     options.method === "PUT" && missed < 3 && ++missed ? Promise.reject() : send(url, options);
 """
-# Keeps writes in flight at the leader, as a busy client does, until `busy` is cleared.
+# A steady load, until `busy` is cleared: the leader gets a write before each of its reports, and
+# reports three more in flight.  A real load has them too, but not in every report.
 STAY_BUSY = """
 window.busy = true;
-return import("./nodes.js").then(({ leader, refreshed }) => {
-    for (let i = 0; i < 3; i++) (async () => {
-        while (busy) await (leader() ? fetch(`${leader().url}/kv/load?raw&timeout=1s`, { method: "PUT", body: "1" })
-            .then(response => response.text(), refreshed) : refreshed());
-    })();
+return import("./nodes.js").then(({ leader }) => {
+    const send = fetch;
+    window.fetch = async (url, options) => {
+        if (!busy || url !== `${leader()?.url}/status`) return send(url, options);
+        await (await send(`${leader().url}/kv/load?raw&timeout=1s`, { method: "PUT", body: "1" })).text();
+        const status = await (await send(url, options)).json();
+        return Response.json({ ...status, log_last_index: status.log_last_index + 3 });
+    };
 });
 """
 browser = None
