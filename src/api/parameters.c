@@ -433,5 +433,18 @@ bool parameters_condition(const struct http_request *request, const struct param
     }
     op->condition = found[0].condition;
     op->revision = found[0].revision;
-    return true;
+    return parameters_require_kept_key(op, "", problem);
+}
+
+bool parameters_require_kept_key(struct kv_op *op, const char *where, struct problem *problem)
+{
+    if (!op->keep_lease)
+        return true;
+    if (op->condition == CONDITION_NONE)
+        op->condition = CONDITION_EXISTS;
+    return op->condition == CONDITION_EXISTS || op->revision != 0 ||
+           problem_set(problem, ERR_BAD_REQUEST, "give a new key a time to live, such as 30s",
+                       "%sthe ttl \"keep\" needs a key that exists, but the condition needs it to "
+                       "be absent",
+                       where);
 }

@@ -133,6 +133,9 @@ bool parameters_read_ttl(struct slice text, uint64_t *ms);
  * other. */
 bool parameters_condition(const struct http_request *request, const struct parameters *parameters,
                           struct kv_op *op, struct problem *problem);
+/* Makes a write with `keep_lease` fail unless its key exists, because it would create a key that
+ * never expires.  Returns false if the write's condition says the opposite. */
+bool parameters_require_kept_key(struct kv_op *op, const char *where, struct problem *problem);
 
 /* Returns a checksum of those query parameters whose PARAM_ bit is in `bits`.  Their order in the
  * URL does not affect the checksum. */

@@ -582,7 +582,9 @@ static void fail_result(struct call *call)
         failure.revision = result->failed_revision;
         call->etag = call->route->class == CLASS_BATCH ? 0 : result->failed_revision;
         if (now == 0)
-            problem_set(&problem, result->err, "", "%skey %s does not exist", where, quote.text);
+            problem_set(&problem, result->err,
+                        op->keep_lease ? "it may have expired; put it again, with a ttl" : "",
+                        "%skey %s does not exist", where, quote.text);
         else if (op->condition == CONDITION_REVISION && op->revision == 0)
             problem_set(&problem, result->err, "", "%skey %s exists, with revision %llu", where,
                         quote.text, now);

@@ -185,7 +185,7 @@ class AsyncClient(BaseClient):
     ) -> int:
         """Sets a key and returns its revision. `if_revision=0`: only if it is absent.
 
-        With `ttl="keep"` the key expires when it would have without this put.
+        With `ttl="keep"` the key must exist, and expires when it would have without this put.
         """
         query = {"key": key, "if_revision": if_revision, "ttl": ttl_text(ttl), "lease": lease}
         response = await self._write("PUT", "/kv", query, to_bytes(value), idempotency_key)

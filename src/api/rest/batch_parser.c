@@ -185,7 +185,7 @@ static bool read_expiry(struct reading *r, struct kv_op *op)
     op->keep_lease =
         (op->type == KV_SET || op->type == KV_ADD) && slice_equal(ttl->text, slice_text("keep"));
     if (op->keep_lease)
-        return true;
+        return parameters_require_kept_key(op, r->where, r->problem);
     op->lease = own_lease_id();
     return parameters_read_ttl(ttl->text, &op->ttl_ms) ||
            problem_invalid(r->problem, "%smember \"ttl\" must be a duration from 1s to 9000000000s",

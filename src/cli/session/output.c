@@ -98,7 +98,7 @@ static const char *hint_for(const struct session *session, const struct holdfast
         return "choose another name, or delete the old one first: holdfast token delete NAME";
     if (strcmp(result->code, "no_such_member") == 0)
         return "holdfast member list shows the members";
-    if (result->error == HOLDFAST_CONDITION_FAILED)
+    if (result->error == HOLDFAST_CONDITION_FAILED && session->call.ttl_ms != HOLDFAST_TTL_KEEP)
         return "read the key again, and write with its current revision";
     if (result->outcome == HOLDFAST_UNKNOWN && result->http_status == 0)
         return "the write may have been applied: get the key before you write again, from another "

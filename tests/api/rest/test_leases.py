@@ -9,7 +9,7 @@ import time
 import unittest
 
 from support import commands
-from support.cluster import SharedCluster, holdfast, main, wait_for
+from support.cluster import SharedCluster, ask, holdfast, main, wait_for
 from support.etcd_programs import single_node
 from support.releases import run
 
@@ -166,17 +166,39 @@ class Leases(SharedCluster):
         with node.client() as db:
             db.put("keep/own", "1", ttl=3600)
             leases = [item.lease for item in db.list("keep/")]
-            for key in "keep/own", "keep/shared", "keep/was-absent":
+            db.put("keep/was-permanent", "1")
+            for key in "keep/own", "keep/shared", "keep/was-permanent":
                 db.put(key, "2", ttl="keep")
                 db.batch([op.put(key, "3", ttl="keep"), op.add(key, ttl="keep")])
             self.assertEqual(
                 [(item.text, item.lease) for item in db.list("keep/")], [("4", lease) for lease in [*leases, None]]
             )
 
+    def test_a_write_that_keeps_the_ttl_creates_no_key(self):
+        node = self.cluster.nodes[0]
+        keeping = {"key": "absent", "ttl": "keep"}
+        writes = {"type": "set", "value": "1", **keeping}, {"type": "add", **keeping}
+        for request in (
+            ("PUT", "/kv/absent?ttl=keep", {"value": "1"}),
+            *(("POST", "/batch", {"operations": [write]}) for write in writes),
+            *(("POST", "/txn", {"then": [write]}) for write in writes),
+            *(("POST", "/txn", {"if": [{"key": "absent", "exists": True}], "else": [write]}) for write in writes),
+        ):
+            refusal = ask(node, *request)
+            self.assertEqual(refusal.code(), "condition_failed", request)
+            self.assertIn(b"it may have expired", refusal.body)
+        for request in (
+            ("PUT", "/kv/absent?ttl=keep&if_revision=0", {"value": "1"}),
+            *(("POST", "/batch", {"operations": [{**write, "if_revision": 0}]}) for write in writes),
+        ):
+            self.assertEqual(ask(node, *request).code(), "bad_request", request)
+        self.assertEqual(ask(node, "GET", "/kv/absent").status, 404)
+
     def test_the_command_line_touches_and_keeps(self):
         node = self.cluster.nodes[0]
         for line, status, output, ttl in (
             ("touch cli/a --ttl=1h", 1, "there is no key", None),
+            ("put cli/a 1 --ttl=keep", 1, "does not exist", None),
             ("put cli/a 1 --ttl=1h", 0, "created", 3600),
             ("touch cli/a --ttl=2h", 0, "touched", 7200),
             ("put cli/a 2 --ttl=keep", 0, "updated", 7200),
