@@ -36,7 +36,7 @@ struct segment {
     uint64_t begin_ms, end_ms;
     /* The stamps of the first entry, and of the entry at `end`; or 0 without such an entry. */
     uint64_t first_entry_ms, last_entry_ms;
-    uint64_t elapsed_ms; /* The sum of the entries' elapsed_ms. */
+    uint64_t elapsed_ms; /* The sum of the entries' elapsed_ms, without elections. */
     uint64_t cluster_version;
     /* The timeline of the data that the folder was made for.  It differs from begin.timeline if an
      * unrelated cluster has taken the place of the real one. */

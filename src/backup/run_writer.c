@@ -302,7 +302,8 @@ static int append_part(struct run_writer *writer, struct entry_block *rest, uint
         *rest = ahead;
         head->last_entry_ms = entry.time_ms;
         head->end_ms = max_u64(head->end_ms, entry.time_ms);
-        head->elapsed_ms += entry.elapsed_ms;
+        /* A leader's first entry takes an outage from the wall clocks, which may have jumped. */
+        head->elapsed_ms += entry.kind != RAFT_NOOP ? entry.elapsed_ms : 0;
     } while (entry_block_next(&ahead, &entry) && !follows_step(head, &entry));
     rest->begin.fingerprint = entry_fingerprint(last_record);
     part.n -= rest->n;

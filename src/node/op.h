@@ -314,6 +314,10 @@ struct read_point {
     uint64_t lease_clock_ms;
     /* `lease_clock_ms` while any key is overdue by that clock, and otherwise 0. */
     uint64_t overdue_ms;
+    /* A read that does not visit all keys of its range first searches the overdue keys for one in
+     * that range.  `due` is the progress of that search. */
+    bool searches_overdue;
+    struct due_cursor due;
     /* The request's original deadline, saved while `stage` is READ_AUTH_RECHECK.  That stage has a
      * shorter deadline. */
     uint64_t saved_deadline_ms;

@@ -259,6 +259,7 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
         return err;
     sm->applied = entry->index;
     sm->applied_term = entry->term;
+    sm->applied_time_ms = entry->time_ms;
     if (record_is_step(entry))
         follow_step(sm, entry);
     if (sm->mvcc.steps.is_unsaved)

@@ -4,6 +4,7 @@
  * transaction, because an open one keeps LMDB from reusing pages.  That is safe because all results
  * are copies. */
 #include <auth/auth.h>
+#include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/config/when.h>
 #include <base/err.h>
@@ -29,6 +30,7 @@
 #include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_private.h>
 #include <statemachine/statemachine_reads.h>
+#include <statemachine/txn/operation.h>
 #include <storage/state_store.h>
 #include <wire/command/command.h>
 #include <wire/command/command_program.h>
@@ -181,12 +183,78 @@ enum err statemachine_key_lease(struct statemachine *sm, uint64_t id, struct key
     *out = (struct key_lease){ .ttl_ms = lease.info.ttl_ms,
                                .is_own = lease.info.is_own,
                                .has_ended = err == ERR_NO_LEASE };
+    if (lease.info.is_own && sm->applied_time_ms != 0) {
+        /* A placeholder is not counting down. */
+        uint64_t clock_ms = statemachine_lease_clock(sm);
+        uint64_t passed_ms = statemachine_lease(sm, id) == NULL
+                                 ? saturating_sub(clock_ms, lease.silent_since_ms)
+                                 : 0;
+        out->expires_ms = max_u64(saturating_sub(sm->applied_time_ms + out->ttl_ms, passed_ms), 1);
+    }
     return err == ERR_NO_LEASE ? OK : err;
 }
 
 enum err statemachine_refuse_overdue(struct statemachine *sm, uint64_t id, uint64_t clock_ms)
 {
     return end_read(sm, leases_refuse_overdue(sm, id, clock_ms, &(uint64_t){ 0 }));
+}
+
+enum err statemachine_visit_overdue(struct statemachine *sm, uint64_t clock_ms,
+                                    struct due_cursor *cursor, overdue_key_fn *fn, void *arg,
+                                    uint64_t *work)
+{
+    return end_read(sm, leases_visit_overdue(sm, clock_ms, cursor, fn, arg, work));
+}
+
+static enum err refuse_if_in_range(void *arg, struct slice key)
+{
+    const struct slice *bounds = arg;
+    return kv_range_contains(bounds[0], bounds[1], key) ? ERR_OVERDUE : OK;
+}
+
+enum err statemachine_refuse_overdue_in_list(struct statemachine *sm, uint64_t clock_ms,
+                                             struct due_cursor *cursor,
+                                             const struct list_query *query, uint64_t *work)
+{
+    unsigned char buf[KEY_SIZE_MAX];
+    struct slice bounds[2];
+    list_query_range(query, buf, &bounds[0], &bounds[1]);
+    return statemachine_visit_overdue(sm, clock_ms, cursor, refuse_if_in_range, bounds, work);
+}
+
+static bool is_deferred_range(const struct kv_op *op)
+{
+    return op->deferrable && op->scope != SCOPE_KEY && op->as_of == 0;
+}
+
+struct deferred_ranges {
+    struct command command;
+    uint64_t *work;
+};
+
+static enum err refuse_if_deferred(void *arg, struct slice key)
+{
+    const struct deferred_ranges *txn = arg;
+    work_spend(txn->work, txn->command.n);
+    for (uint32_t i = 0; i < txn->command.n; i++)
+        if (is_deferred_range(&txn->command.ops[i]) && operation_covers(&txn->command.ops[i], key))
+            return ERR_OVERDUE;
+    return OK;
+}
+
+enum err statemachine_refuse_overdue_in_txn(struct statemachine *sm, uint64_t clock_ms,
+                                            struct due_cursor *cursor, struct slice command,
+                                            uint64_t *work)
+{
+    struct deferred_ranges txn = { .work = work };
+    bool has_range = false;
+    if (command_decode(command, sm->ops, &txn.command) == OK)
+        for (uint32_t i = 0; i < txn.command.n; i++)
+            has_range = has_range || is_deferred_range(&txn.command.ops[i]);
+    cursor->has_ended = !has_range;
+    return has_range
+               ? statemachine_visit_overdue(sm, clock_ms, cursor, refuse_if_deferred, &txn, work)
+               : OK;
 }
 
 enum err statemachine_find_next_key_expiry(struct statemachine *sm, uint64_t *work)

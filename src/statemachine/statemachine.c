@@ -23,8 +23,10 @@
 #include <statemachine/mvcc/work.h>
 #include <statemachine/mvcc/write_buffer.h>
 #include <statemachine/revision_jump.h>
+#include <statemachine/statemachine_auth.h>
 #include <statemachine/statemachine_charges.h>
 #include <statemachine/statemachine_compaction.h>
+#include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_private.h>
 #include <statemachine/statemachine_reads.h>
 #include <storage/meta_table.h>
@@ -52,6 +54,9 @@ static const char KEYS_ROW[] = "keys", DIGEST_ROW[] = "digest";
 static const char CHANGES_ROW[] = "unfinished_changes";
 /* This row is absent until a client has reported a verified backup. */
 static const char BACKUP_ROW[] = "last_backup_ms";
+/* The time stamp of an entry, and its index.  An older release applies entries without updating
+ * these rows, so they count only if the index is the applied one. */
+static const char STAMP_ROW[] = "stamp_ms", STAMP_INDEX_ROW[] = "stamp_index";
 static const char PUTS_ROW[] = "puts_digest";
 /* This row holds the security settings of the node that last flushed the state (enum
  * recorded_protection).  A missing row means that it required neither client authentication nor TLS
@@ -143,6 +148,15 @@ static enum err load_last_backup(struct statemachine *sm)
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
+static enum err load_applied_time(struct statemachine *sm)
+{
+    uint64_t index;
+    enum err err = tables_get_number(&sm->mvcc.tables, STAMP_INDEX_ROW, &index);
+    if (err == OK && index == sm->applied)
+        err = tables_get_number(&sm->mvcc.tables, STAMP_ROW, &sm->applied_time_ms);
+    return err == ERR_NOT_FOUND ? OK : err;
+}
+
 static enum err load_protections(struct statemachine *sm)
 {
     enum err err = tables_get_number(&sm->mvcc.tables, PROTECTIONS_ROW, &sm->protections);
@@ -223,6 +237,10 @@ static void put_meta(struct statemachine *sm)
     tables_put_id(&sm->mvcc.tables, DIGEST_ROW, statemachine_digest(sm));
     tables_put_id(&sm->mvcc.tables, META_DIGEST, sm->meta_digest);
     tables_put_id(&sm->mvcc.tables, PUTS_ROW, sm->mvcc.puts_sum);
+    if (sm->applied_time_ms != 0) {
+        tables_put_number(&sm->mvcc.tables, STAMP_ROW, sm->applied_time_ms);
+        tables_put_number(&sm->mvcc.tables, STAMP_INDEX_ROW, sm->applied);
+    }
     if (sm->last_backup_ms != 0)
         tables_put_number(&sm->mvcc.tables, BACKUP_ROW, sm->last_backup_ms);
     if (sm->protections != sm->stored_protections)
@@ -259,7 +277,7 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     enum err (*const loaders[])(struct statemachine *) = {
         load_meta,        load_divergence,  members_load,       auth_store_load,
         leases_load,      idempotency_load, configuration_load, jump_load,
-        load_last_backup, import_load,      load_protections,
+        load_last_backup, import_load,      load_protections,   load_applied_time,
     };
     struct statemachine *sm = memory_new(sizeof *sm);
     enum err err = OK;
@@ -323,6 +341,19 @@ uint64_t statemachine_applied_revision(const struct statemachine *sm)
 struct moment statemachine_applied_moment(const struct statemachine *sm)
 {
     return (struct moment){ sm->mvcc.revision, sm->mvcc.revision_ms };
+}
+
+uint64_t statemachine_applied_time_ms(const struct statemachine *sm)
+{
+    return sm->applied_time_ms;
+}
+
+void statemachine_estimate_applied_time(struct statemachine *sm, uint64_t time_ms)
+{
+    /* The clock of the tokens is exact, but runs only in a cluster that has had one. */
+    uint64_t token_ms = statemachine_token_clock(sm);
+    if (sm->applied_time_ms == 0)
+        sm->applied_time_ms = token_ms != 0 ? token_ms : time_ms;
 }
 
 uint64_t statemachine_keys(const struct statemachine *sm)

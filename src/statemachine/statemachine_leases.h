@@ -85,6 +85,8 @@ MUST_CHECK enum err statemachine_read_next_lease(struct statemachine *sm, uint64
 struct key_lease {
     uint64_t ttl_ms; /* The lease's full time to live, or 0 if the key has no lease. */
     bool is_own;     /* True if the lease is an own lease. */
+    /* When an own lease runs out, on the cluster's clock.  0 for other leases, or if unknown. */
+    uint64_t expires_ms;
     /* True if the lease no longer exists, which is possible for an old version of a key.  The other
      * fields are then zero, because the history does not record leases. */
     bool has_ended;
@@ -105,6 +107,11 @@ struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id
 /* Returns the lease clock, which never runs faster than real time.  Each applied entry advances it
  * by the entry's `elapsed_ms`, unless no lease exists. */
 uint64_t statemachine_lease_clock(const struct statemachine *sm);
+/* Returns the time stamp of the last applied entry, which is when the lease clock had its value.
+ * Returns 0 if an older release has applied that entry.  No command's result depends on this. */
+uint64_t statemachine_applied_time_ms(const struct statemachine *sm);
+/* Supplies an estimate for statemachine_applied_time_ms, which is used only if that is unknown. */
+void statemachine_estimate_applied_time(struct statemachine *sm, uint64_t time_ms);
 /* Returns the total time that has passed on the lease clock during elections.  An election lasts
  * from the last log entry of one term to the first entry of the next.
  *
@@ -133,12 +140,28 @@ struct due_cursor {
  * a time on statemachine_lease_clock.  Starts after `cursor`, and advances it.  Deducts its cost
  * from the budget `*work` and stops at 0, but always makes progress.
  *
- * The list is only a hint.  A listed key may be deleted already, or may not be due yet: restoring a
- * backup restarts every time to live, but does not update the stored deadlines that this function
- * reads. */
+ * The list is only a hint.  A listed key may be deleted already, or may not be due yet:
+ * own_leases_restart_all does not update the stored deadlines that this function reads. */
 MUST_CHECK enum err statemachine_list_due_keys(struct statemachine *sm, uint64_t clock_ms,
                                                struct due_cursor *cursor,
                                                struct encoded_items *keys, uint64_t *work);
+/* Receives an overdue key.  An error ends the search, with the cursor before this key. */
+typedef enum err overdue_key_fn(void *arg, struct slice key);
+/* Calls `fn` for each existing key whose own time to live has run out by `clock_ms`.  Starts after
+ * `cursor`, and advances it.  Call this until it fails or sets cursor->has_ended: it stops when the
+ * budget `*work` is spent. */
+MUST_CHECK enum err statemachine_visit_overdue(struct statemachine *sm, uint64_t clock_ms,
+                                               struct due_cursor *cursor, overdue_key_fn *fn,
+                                               void *arg, uint64_t *work);
+/* These two search like statemachine_visit_overdue, and return ERR_OVERDUE for a key that `query`
+ * covers, or that one of the deferrable ranges of the transaction `command` covers. */
+MUST_CHECK enum err statemachine_refuse_overdue_in_list(struct statemachine *sm, uint64_t clock_ms,
+                                                        struct due_cursor *cursor,
+                                                        const struct list_query *query,
+                                                        uint64_t *work);
+MUST_CHECK enum err statemachine_refuse_overdue_in_txn(struct statemachine *sm, uint64_t clock_ms,
+                                                       struct due_cursor *cursor,
+                                                       struct slice command, uint64_t *work);
 /* Returns true if housekeeping is pending, such as removing unused leases.  That work advances only
  * when a log entry is applied, so the leader should then propose an entry even if no client
  * writes. */

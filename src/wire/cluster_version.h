@@ -49,6 +49,8 @@ uint16_t cluster_version_supported(void);
 struct version_rules {
     /* The most operations that one command may have.  It must not exceed PROGRAM_OPS_MAX. */
     uint32_t operations_max;
+    /* If false, the jump after a recovery gives keys their own time to live again in full. */
+    bool jump_spares_own_leases;
 };
 
 /* Returns the rules of the cluster version `version`, which must be at least CLUSTER_VERSION_FIRST.

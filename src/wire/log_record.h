@@ -65,7 +65,8 @@ struct record {
      * succeed among keys that expire all the time. */
     bool has_awaited_expiry;
     /* How long after the previous entry the leader appended this entry to its log.  The time is
-     * measured by the leader's monotonic clock, and capped at RECORD_ELAPSED_MAX_MS.  Every node
+     * measured by the leader's monotonic clock, and capped at RECORD_ELAPSED_MAX_MS.  In a term's
+     * first entry it includes an outage, by the cluster's clock.  Every node
      * adds up these times to get the clock by which leases expire (statemachine_lease_clock). */
     uint64_t elapsed_ms;
     /* If not 0, the cluster's clock was set from this time to `time_ms` just before the entry.

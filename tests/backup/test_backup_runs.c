@@ -105,10 +105,14 @@ static void append(const struct record *entries, size_t n, uint64_t time_ms)
     blob_unref(blob);
 }
 
+#define COMMAND slice_text("command")
+
 /* Saves one entry, 100 ms after the previous one. */
 static void save(void)
 {
-    const struct record entry = { .time_ms = writer.head.end_ms + 100, .elapsed_ms = 100 };
+    const struct record entry = { .time_ms = writer.head.end_ms + 100,
+                                  .elapsed_ms = 100,
+                                  .payload = COMMAND };
     append(&entry, 1, entry.time_ms);
     ck_assert_int_eq(run_writer_commit(&writer), 0);
 }
@@ -119,8 +123,11 @@ static void save_step(uint64_t to_ms)
     const uint64_t now_ms = writer.head.end_ms;
     const struct record entries[] = {
         { .time_ms = now_ms },
-        { .time_ms = to_ms, .stepped_from_ms = now_ms + 100, .elapsed_ms = 100 },
-        { .time_ms = to_ms + 100, .elapsed_ms = 100 },
+        { .time_ms = to_ms,
+          .stepped_from_ms = now_ms + 100,
+          .elapsed_ms = 100,
+          .payload = COMMAND },
+        { .time_ms = to_ms + 100, .elapsed_ms = 100, .payload = COMMAND },
     };
     append(entries, 3, to_ms + 100);
     ck_assert_int_eq(run_writer_commit(&writer), 0);
@@ -538,6 +545,18 @@ TEST(steps_gaps_and_unrelated_runs_are_no_time)
     save_with_checkpoints(1);
     ck_assert_uint_eq(oldest_kept(400, 0), 11);
     ck_assert_uint_eq(oldest_kept(100, 0), 30);
+    remove_folder();
+}
+
+/* The outage may be a clock that was wrong at the start. */
+TEST(the_outage_in_the_first_entry_of_a_term_is_no_time)
+{
+    create_folder();
+    save_with_checkpoints(3);
+    const struct record first = { .time_ms = writer.head.end_ms + 50000, .elapsed_ms = 50000 };
+    append(&first, 1, first.time_ms);
+    save_with_checkpoints(2);
+    ck_assert_uint_eq(oldest_kept(501, 0), 0);
     remove_folder();
 }
 

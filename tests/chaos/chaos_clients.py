@@ -19,6 +19,7 @@ CLIENTS, PAUSE_S = 8, 0.004
 # Operations with an unknown outcome stay open forever, and the checker must try each at every position. So the
 # clients move to fresh keys after this many operations.
 OPS_PER_EPOCH, UNKNOWN_PER_EPOCH = 2500, 25
+LASTING_TTL = "9000000000s"  # outlasts the jumps of the wall clocks, which can look like outages
 
 
 class NotSent(Exception):
@@ -390,7 +391,7 @@ class Client(threading.Thread):
         key, choice = f"t.{self.shared.epoch}", self.rng.random()
         if choice < 0.2:
             self.expiring.add(key)
-            self.write({"op": "set", "key": key, "value": self.value()}, "ttl=24h")
+            self.write({"op": "set", "key": key, "value": self.value()}, f"ttl={LASTING_TTL}")
         elif choice < 0.5:
             self.write({"op": "cas", "key": key, "value": self.value(), "expected": self.expect(key) or 1}, "ttl=keep")
         elif choice < 0.6:
@@ -401,7 +402,7 @@ class Client(threading.Thread):
     def watch_expiry(self):
         """Puts a key with a short time to live, and reads it until it is gone.  For the checker, the expiry is a delete
         with an unknown outcome, which is called when the time to live has passed.  So the key may vanish only after
-        that time, and may never return."""
+        that time, and may never return.  Wrong clocks at a start can end it earlier."""
         if self.short_lived is not None:
             record = self.read(key=self.short_lived)
             if record["outcome"] == "ok" and "value" not in record:
@@ -419,7 +420,7 @@ class Client(threading.Thread):
             "process": self.number,
             "node": put["node"],
             "outcome": "unknown",
-            "call": put["call"] + 1_000_000_000,
+            "call": put["call"] + (0 if self.shared.cluster.may_mistake_time else 1_000_000_000),
         }
         self.file.write(json.dumps(expiry, separators=(",", ":")) + "\n")
 
@@ -438,7 +439,7 @@ class Client(threading.Thread):
                 self.error(record, status, response)
             record.setdefault("outcome", "ok")
 
-        self.send(record, "POST", "/touch", self.time_limit() + [f"key={key}", "ttl=24h"], b"", on_response)
+        self.send(record, "POST", "/touch", self.time_limit() + [f"key={key}", f"ttl={LASTING_TTL}"], b"", on_response)
 
     def append(self):
         prefix, value = f"q.{self.shared.epoch}/", str(self.rng.randrange(1, 2**14))
@@ -478,7 +479,7 @@ class Client(threading.Thread):
 
     def claim(self):
         step = {"op": "claim", "prefix": f"q.{self.shared.epoch}/"}
-        self.send_pop(step, {"type": "pop", "prefix": step["prefix"], "to": CLAIMS + step["prefix"], "ttl": "24h"})
+        self.send_pop(step, {"type": "pop", "prefix": step["prefix"], "to": CLAIMS + step["prefix"], "ttl": LASTING_TTL})
 
     def send_txn(self, record, body, on_result, query=()):
         def on_response(status, response):

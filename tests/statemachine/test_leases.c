@@ -5,6 +5,7 @@
 
 #include <statemachine/lease/lease_store.h>
 #include <statemachine/statemachine_leases.h>
+#include <statemachine/statemachine_private.h>
 #include <storage/memory/memory_disk.h>
 #include <wire/command/command_auth.h>
 #include <wire/command/command_header.h>
@@ -227,11 +228,26 @@ TEST(the_leases_of_many_deleted_keys_are_removed_by_later_entries)
     machine_fini(&m);
 }
 
-/* The lost cluster may have renewed them. */
-TEST(after_a_recovery_all_leases_have_their_full_time_again)
+TEST(after_a_recovery_only_granted_leases_have_their_full_time_again)
 {
     struct machine m;
     machine_init(&m);
+    grant(&m, 7);
+    put_expiring(&m, 3, 5000);
+    ck_assert_uint_eq(expire_after(&m, 4000), 0);
+    machine_apply(&m, command_encode_jump(0));
+    ck_assert_uint_eq(statemachine_silent_ttl_ms(m.sm), UINT64_MAX);
+    ck_assert_uint_eq(left_ms(&m, "k1"), 1000);
+    ck_assert_uint_eq(expire_after(&m, 1006), 3);
+    expect_verified(&m);
+    machine_fini(&m);
+}
+
+TEST(after_a_recovery_in_cluster_version_2_all_leases_have_their_full_time_again)
+{
+    struct machine m;
+    machine_init(&m);
+    m.sm->configuration.members.version = 2;
     grant(&m, 7);
     put_expiring(&m, 1000, 5000);
     ck_assert_uint_eq(expire_after(&m, 4000), 0);
@@ -262,6 +278,7 @@ TEST(an_expiry_that_names_a_key_deletes_it_only_if_it_is_due)
 {
     struct machine m;
     machine_init(&m);
+    m.sm->configuration.members.version = 2; /* Its jump leaves outdated deadlines. */
     grant(&m, 7);
     attach(&m, "granted", 7, 0);
     set(&m, "permanent", "1");

@@ -120,6 +120,7 @@ class ChaosCluster(Cluster):
 
     node_class = ChaosNode
     client_headers = {}  # for the load-generating clients: a token, if they need one
+    may_mistake_time = False  # whether wrong clocks can have made a start look like a long outage
 
     def __init__(self, n, *extra, network=Proxy, slots=0, machine=None, witness=False, **more):
         n += witness

@@ -22,6 +22,7 @@
 #include <node/shared/peers.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_auth.h>
+#include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_reads.h>
 
 #include <inttypes.h>
@@ -44,7 +45,11 @@ struct cluster_clock {
     int64_t wanted_step_ms; /* The leader's distance to the majority if that is a step, or 0. */
     int64_t own_ms;         /* The offset of this node's wall clock at the last check. */
     uint64_t last_stamp_ms; /* The time stamp of the last entry in the log. */
-    uint64_t stepped_us;    /* When the steps in the log last changed, on the monotonic clock. */
+    /* The term of that entry.  If 0, the log is empty, and the stamp may be an earlier entry's. */
+    raft_term last_term;
+    /* The offset that a majority's wall clocks had reached at the last check, or INT64_MIN. */
+    int64_t majority_low_ms;
+    uint64_t stepped_us; /* When the steps in the log last changed, on the monotonic clock. */
     /* The last steps in the log, with at least all that are not applied. */
     struct logged_step {
         raft_index index;
@@ -154,6 +159,7 @@ static void check(struct node *node, bool is_leader)
     clock->own_ms = measure_own(node);
     collect_clocks(node, members, clocks);
     struct clock_bounds majority = clock_majority(members, clocks);
+    clock->majority_low_ms = majority.low_ms;
     clock->wanted_step_ms = 0;
     if (clock->term != 0) {
         if (is_leader && majority.is_known)
@@ -274,6 +280,12 @@ bool cluster_clock_wants_step(const struct node *node)
 
 /* ---- the log */
 
+static void note_stamp(struct cluster_clock *clock, const struct record *record)
+{
+    clock->last_stamp_ms = min_u64(record->time_ms, TIME_MAX_MS);
+    clock->last_term = record->term;
+}
+
 static void add_logged_step(struct node *node, const struct record *record)
 {
     struct cluster_clock *clock = node->cluster_clock;
@@ -305,9 +317,31 @@ static void begin_term(struct node *node, raft_term term)
     clock->is_known = true;
 }
 
-void cluster_clock_stamp(struct node *node, struct record *record)
+/* Returns the time that has certainly passed from the stamp `since_ms` to `record`, the first entry
+ * of a term.  Before that term, this node's clock had the term `clock_term`. */
+static uint64_t certain_gap_ms(const struct node *node, const struct record *record,
+                               raft_term clock_term, uint64_t since_ms)
+{
+    const struct cluster_clock *clock = node->cluster_clock;
+    uint64_t until_ms = record_is_step(record) ? record->stepped_from_ms : record->time_ms;
+    if (since_ms == 0)
+        return 0;
+    /* The clock has kept running on some node.  It may have been corrected without a step, and does
+     * not fit the entries of a later term at all (cluster_clock_fits_state). */
+    raft_term since_term = max_u64(clock->last_term, statemachine_applied_term(node->sm));
+    if (clock_term != 0)
+        return clock_term < since_term ? 0 : saturating_sub(until_ms, since_ms + CLOCK_STEP_MS);
+    /* The stamp may be a guess.  If a majority of the clocks is right, any majority has one. */
+    if (clock->majority_low_ms == INT64_MIN)
+        return 0;
+    until_ms = min_u64(until_ms, shifted(node_now(node), clock->majority_low_ms));
+    return saturating_sub(until_ms, since_ms);
+}
+
+uint64_t cluster_clock_stamp(struct node *node, struct record *record)
 {
     struct cluster_clock *clock = node->cluster_clock;
+    const raft_term clock_term = clock->term;
     uint64_t now_ms = node_now(node), wall_ms = node->host.wall_ms(node->host.arg);
     bool was_own_set = llabs(offset_of(wall_ms, now_ms) - clock->own_ms) > ROUNDING_MS;
     if (clock->term != record->term)
@@ -329,14 +363,19 @@ void cluster_clock_stamp(struct node *node, struct record *record)
     } else {
         record->time_ms = max_u64(record->time_ms, clock->last_stamp_ms);
     }
-    clock->last_stamp_ms = min_u64(record->time_ms, TIME_MAX_MS);
+    uint64_t since_ms =
+        clock->last_term != 0 ? clock->last_stamp_ms : statemachine_applied_time_ms(node->sm);
+    uint64_t gap_ms =
+        clock_term != record->term ? certain_gap_ms(node, record, clock_term, since_ms) : 0;
+    note_stamp(clock, record);
+    return gap_ms;
 }
 
 void cluster_clock_on_received(struct node *node, const struct record *record)
 {
     struct cluster_clock *clock = node->cluster_clock;
     uint64_t before_ms = log_steps_ms(node);
-    clock->last_stamp_ms = min_u64(record->time_ms, TIME_MAX_MS);
+    note_stamp(clock, record);
     while (clock->n_logged > 0 && clock->logged[clock->n_logged - 1].index >= record->index)
         clock->n_logged--; /* The new leader's log lacks that step. */
     if (record_is_step(record))
@@ -353,7 +392,7 @@ static bool note_entry(void *arg, raft_index index, struct slice bytes)
 {
     struct node *node = arg;
     const struct record record = record_parse(index, bytes);
-    node->cluster_clock->last_stamp_ms = min_u64(record.time_ms, TIME_MAX_MS);
+    note_stamp(node->cluster_clock, &record);
     if (record_is_step(&record) && index > statemachine_applied(node->sm))
         add_logged_step(node, &record);
     return true;
@@ -373,6 +412,7 @@ void cluster_clock_on_new_state(struct node *node)
         max_u64(statemachine_applied_moment(node->sm).time_ms, statemachine_token_clock(node->sm));
     raft_index last = raft_last_index(node->raft);
     clock->last_stamp_ms = min_u64(state_ms, TIME_MAX_MS);
+    clock->last_term = 0;
     clock->n_logged = 0;
     if (!node_is_witness(node) && last >= raft_first_index(node->raft))
         log_writer_read(node, first_of_interest(node), note_entry, node);

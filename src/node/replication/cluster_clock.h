@@ -27,8 +27,11 @@ struct clock_reading cluster_clock_read(const struct node *node);
 void cluster_clock_on_reply(struct node *node, raft_id from, const struct frame *reply,
                             uint64_t sent_ms);
 
-/* Sets `time_ms` and `stepped_from_ms` of an entry that this node appends as the leader. */
-void cluster_clock_stamp(struct node *node, struct record *record);
+/* Sets `time_ms` and `stepped_from_ms` of an entry that this node appends as the leader.
+ *
+ * For the first entry of a term, returns the time that has certainly passed since the previous
+ * entry of the log, even if every node was down meanwhile.  Returns 0 for any other entry. */
+uint64_t cluster_clock_stamp(struct node *node, struct record *record);
 /* Call for each entry that this node appends as a follower. */
 void cluster_clock_on_received(struct node *node, const struct record *record);
 

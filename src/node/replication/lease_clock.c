@@ -22,7 +22,7 @@ void lease_clock_start(struct node *node)
     lease_clock_on_new_state(node);
 }
 
-uint64_t lease_clock_take_elapsed(struct node *node, bool begins_term)
+uint64_t lease_clock_take_elapsed(struct node *node, bool begins_term, uint64_t gap_ms)
 {
     struct lease_clock *clock = node->lease_clock;
     uint64_t elapsed_ms = saturating_sub(node_now(node), clock->last_entry_ms);
@@ -31,7 +31,7 @@ uint64_t lease_clock_take_elapsed(struct node *node, bool begins_term)
         node->led_since_ms = clock->last_entry_ms;
         node->term_first_index = raft_last_index(node->raft);
     }
-    return min_u64(elapsed_ms, RECORD_ELAPSED_MAX_MS);
+    return min_u64(max_u64(elapsed_ms, gap_ms), RECORD_ELAPSED_MAX_MS);
 }
 
 void lease_clock_on_received(struct node *node)
@@ -52,8 +52,7 @@ void lease_clock_on_new_state(struct node *node)
 void lease_clock_on_applied(struct node *node, const struct record *record)
 {
     struct lease_clock *clock = node->lease_clock;
-    /* A new leader that has restarted does not know how long the cluster was without a leader, so
-     * its first entry's `elapsed_ms` can be too short. */
+    /* The `elapsed_ms` of a term's first entry can be too short, if its leader has restarted. */
     bool begins_term = record->term != clock->applied_term;
     clock->applied_term = record->term;
     if (node->role == RAFT_LEADER && record->index == node->term_first_index)

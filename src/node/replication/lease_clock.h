@@ -6,8 +6,12 @@
  *
  * The lease clock never runs faster than real time, but it can lose time when the leader changes.
  * For example, leader A appends an entry at 100 ms, and B receives it at 103 ms.  B is elected, and
- * appends the next entry at 500 ms.  B records 397 ms, so 3 ms are lost.  If B had restarted at 300
- * ms, it would record only 200 ms.  (The example ignores rounding.) */
+ * appends the next entry at 500 ms.  B records 397 ms, so 3 ms are lost.  (The example ignores
+ * rounding.)
+ *
+ * If B had restarted at 300 ms, it could measure only 200 ms.  So a term's first entry records at
+ * least the time that the cluster's clock proves (cluster_clock_stamp).  Only own leases count that
+ * entry's interval. */
 #ifndef NODE_REPLICATION_LEASE_CLOCK_H
 #define NODE_REPLICATION_LEASE_CLOCK_H
 
@@ -18,8 +22,8 @@ void lease_clock_start(struct node *node);
 /* Call when this node, as the leader, appends entries.  Returns the value for `record.elapsed_ms`
  * of the first new entry: the time since this node appended the previous entry to its log.
  * `begins_term` is true for the first entry of the leader's term.  That flag does not affect the
- * result, but makes the function record when the term began. */
-uint64_t lease_clock_take_elapsed(struct node *node, bool begins_term);
+ * result, but makes the function record when the term began.  The result is at least `gap_ms`. */
+uint64_t lease_clock_take_elapsed(struct node *node, bool begins_term, uint64_t gap_ms);
 /* Call when this node, as a follower, appends entries from the leader. */
 void lease_clock_on_received(struct node *node);
 /* Call when a snapshot replaces this node's state.  The lease clock then resumes from the value

@@ -133,8 +133,9 @@ static void add_entries(struct node *node, struct log_job *job, const struct sou
     job->first = u->save.first;
     configs_truncate(node, job->first);
     if (u->role == RAFT_LEADER) {
-        cluster_clock_stamp(node, &record);
-        record.elapsed_ms = lease_clock_take_elapsed(node, u->term != node->core->appended_term);
+        uint64_t gap_ms = cluster_clock_stamp(node, &record);
+        record.elapsed_ms =
+            lease_clock_take_elapsed(node, u->term != node->core->appended_term, gap_ms);
     } else {
         lease_clock_on_received(node);
     }

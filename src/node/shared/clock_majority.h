@@ -19,7 +19,9 @@ struct clock_bounds {
 };
 
 /* Returns the bounds of the voters' median clock, or unknown bounds unless a majority of all voters
- * agrees.  A joint configuration needs both majorities.  `clocks[i]` belongs to members->at[i]. */
+ * agrees.  A joint configuration needs both majorities.  `clocks[i]` belongs to members->at[i].
+ *
+ * Even in unknown bounds, `low_ms` is an offset that a majority has reached, or else INT64_MIN. */
 struct clock_bounds clock_majority(const struct raft_members *members,
                                    const struct clock_bounds *clocks);
 

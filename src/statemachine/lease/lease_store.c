@@ -38,7 +38,6 @@
 #include <statemachine/mvcc/work.h>
 #include <statemachine/mvcc/write_buffer.h>
 #include <statemachine/statemachine.h>
-#include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_members.h>
 #include <statemachine/statemachine_private.h>
 #include <storage/state_store.h>
@@ -720,7 +719,7 @@ static enum err expire_lease(struct statemachine *sm, uint64_t id, size_t *bytes
         save_own_binding(sm, id, key.name, -1);
         own_leases_remove(all, &lease);
     } else {
-        /* The deadline on disk is out of date.  A restore or an import has given every lease its
+        /* The deadline on disk is out of date.  leases_restart_all has given every lease its
          * full time to live again, but stored only one common start time (`all_restarted_ms`).
          * Store this lease's new deadline now. */
         own_leases_restart(all, &lease, lease.ttl_ms, own_leases_start_ms(all, &lease));
@@ -864,13 +863,18 @@ enum err leases_renew(struct statemachine *sm, uint64_t id)
     return OK;
 }
 
-void leases_restart_all(struct statemachine *sm)
+void leases_restart_granted(struct statemachine *sm)
 {
     struct stored_lease *stored;
     RB_FOREACH (stored, leases_by_id, &sm->leases->all) {
         set_renewal(sm, stored, sm->term, 0);
         statemachine_set_lease_due(sm, &stored->lease, 0, 0);
     }
+}
+
+void leases_restart_all(struct statemachine *sm)
+{
+    leases_restart_granted(sm);
     own_leases_restart_all(&sm->leases->own, sm->entry_clock_ms);
 }
 
@@ -1012,6 +1016,36 @@ enum err leases_list_due_keys(struct statemachine *sm, uint64_t clock_ms, struct
                 encoded_items_add(keys, &item);
             mvcc_spend(&sm->mvcc, work, WORK_LOOKUP + key_extra_work(item.key));
         }
+    } while (err == OK && !cursor->has_ended && *work > 0);
+    return err;
+}
+
+static enum err visit_if_overdue(struct statemachine *sm, uint64_t id, uint64_t clock_ms,
+                                 overdue_key_fn *fn, void *arg, uint64_t *work)
+{
+    struct own_lease lease;
+    struct bound_key key;
+    enum err err = own_leases_get(&sm->leases->own, id, &lease);
+    mvcc_spend(&sm->mvcc, work, 2 * WORK_LOOKUP);
+    if (err != OK || lease.is_unused || !has_run_out(sm, &lease, clock_ms))
+        return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
+    err = find_bound_key(sm, id, &key, work);
+    return err == OK && !key.is_gone ? fn(arg, key.name) : err;
+}
+
+enum err leases_visit_overdue(struct statemachine *sm, uint64_t clock_ms, struct due_cursor *cursor,
+                              overdue_key_fn *fn, void *arg, uint64_t *work)
+{
+    enum err err;
+    do {
+        struct due_cursor next = *cursor;
+        uint64_t id;
+        uint32_t n;
+        err = own_leases_list_due(&sm->leases->own, clock_ms, &next, &id, 1, &n, work);
+        if (err == OK && n > 0)
+            err = visit_if_overdue(sm, id, clock_ms, fn, arg, work);
+        if (err == OK)
+            *cursor = next;
     } while (err == OK && !cursor->has_ended && *work > 0);
     return err;
 }

@@ -7,6 +7,7 @@
 #include <base/err.h>
 #include <base/slice.h>
 #include <statemachine/mvcc/updates.h>
+#include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_reads.h>
 #include <wire/command/command.h>
 #include <wire/command/command_lease.h>
@@ -14,8 +15,6 @@
 #include <wire/command/command_result.h>
 #include <wire/kv.h>
 
-struct due_cursor;
-struct lease;
 struct statemachine;
 
 MUST_CHECK enum err leases_load(struct statemachine *sm);
@@ -35,6 +34,9 @@ MUST_CHECK enum err leases_read_next(struct statemachine *sm, uint64_t id, struc
 MUST_CHECK enum err leases_find_next_key_expiry(struct statemachine *sm, uint64_t *work);
 MUST_CHECK enum err leases_list_due_keys(struct statemachine *sm, uint64_t clock_ms,
                                          struct due_cursor *cursor, struct encoded_items *keys,
+                                         uint64_t *work);
+MUST_CHECK enum err leases_visit_overdue(struct statemachine *sm, uint64_t clock_ms,
+                                         struct due_cursor *cursor, overdue_key_fn *fn, void *arg,
                                          uint64_t *work);
 /* Returns the first read error (ERR_CORRUPT or ERR_IO) that was recorded by a function that cannot
  * return it, such as leases_move.  Returns OK if there was none.  The error is never cleared. */
@@ -63,7 +65,8 @@ MUST_CHECK enum err leases_refuse_overdue(struct statemachine *sm, uint64_t id, 
                                           uint64_t *work);
 /* Deletes the overdue key that has the lease `id`.  The caller must then call mvcc_commit. */
 MUST_CHECK enum err leases_expire_overdue(struct statemachine *sm, uint64_t id, uint64_t *work);
-/* Gives every lease its full time to live again, as if it had just been renewed. */
+/* These give leases their full time to live again, as if they had just been renewed. */
+void leases_restart_granted(struct statemachine *sm);
 void leases_restart_all(struct statemachine *sm);
 /* Renews the time to live of each key that a KV_TOUCH in `command` names.  Then updates `left_ms`
  * for those keys in `result->results`, which was filled in before the renewal.  A renewal cannot be

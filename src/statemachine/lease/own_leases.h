@@ -44,7 +44,7 @@ struct own_leases {
          * that a rollback of the transaction can pop it again.  own_leases_remove_unused empties
          * the stack later. */
         uint64_t first_unused;
-        /* When all times to live were last restarted, after a restore, a recovery or an import. */
+        /* When all times to live were last restarted (own_leases_restart_all). */
         uint64_t all_restarted_ms;
         /* The number of orphaned leases. */
         uint64_t n_orphaned;

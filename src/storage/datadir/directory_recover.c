@@ -183,7 +183,9 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier,
     struct recovery *found = plan->found;
     struct meta_put rows[] = { { "incarnation", "" },
                                { "revision_time_ms", "0" },
-                               { "divergence", "" } };
+                               { "divergence", "" },
+                               { "stamp_ms", "0" } };
+    uint64_t stamp_ms = 0;
     found->applied = found->last = verifier->info.index;
     found->applied_term = found->last_term = verifier->info.term;
     found->revision = verifier->info.revision;
@@ -200,10 +202,12 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier,
     }
     if (verifier->has_cluster)
         found->identity.cluster = verifier->cluster;
-    enum err err = meta_read(plan->path, STATE_DIRECTORY, rows, 3, why);
-    if (err == OK && (!meta_parse_incarnation(rows[0].text, found->identity.incarnation) ||
+    enum err err = meta_read(plan->path, STATE_DIRECTORY, rows, 4, why);
+    if (err == OK && (!text_read_number(slice_text(rows[3].text), &stamp_ms) ||
+                      !meta_parse_incarnation(rows[0].text, found->identity.incarnation) ||
                       !text_read_number(slice_text(rows[1].text), &found->last_ms)))
         return storage_fail(why, ERR_CORRUPT, "%.300s/state has a malformed row", plan->path);
+    found->last_ms = max_u64(found->last_ms, stamp_ms);
     found->diverged = rows[2].text[0] != '\0';
     return err;
 }
@@ -423,11 +427,15 @@ static bool copy_entry(void *arg, const struct readonly_entry *entry)
 static void append_new(struct plan *plan, raft_term term, enum raft_kind kind, struct blob *payload)
 {
     uint64_t now_ms = clock_wall_ms(), last_ms = plan->found->last_ms;
-    bool is_step = next_index(plan) == plan->found->last + 1 && now_ms + CLOCK_STEP_MS < last_ms;
+    bool begins_term = next_index(plan) == plan->found->last + 1;
+    bool is_step = begins_term && now_ms + CLOCK_STEP_MS < last_ms;
+    /* As in any term's first entry, the outage counts against keys' own times to live. */
+    uint64_t outage_ms = begins_term && last_ms != 0 ? saturating_sub(now_ms, last_ms) : 0;
     const struct record record = { .index = next_index(plan),
                                    .term = term,
                                    .kind = kind,
                                    .time_ms = now_ms,
+                                   .elapsed_ms = min_u64(outage_ms, RECORD_ELAPSED_MAX_MS),
                                    .stepped_from_ms = is_step ? last_ms : 0,
                                    .payload = blob_slice(payload) };
     struct blob *bytes = record_encode(&record);

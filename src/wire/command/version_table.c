@@ -72,7 +72,7 @@ static const struct version versions[CLUSTER_VERSION_NEWEST + 1] = {
     },
     [3] = {
         .fields = { [KV_REVERT] = FIELD_UNDO },
-        .rules = { .operations_max = 10241 },
+        .rules = { .operations_max = 10241, .jump_spares_own_leases = true },
     },
 };
 

@@ -31,7 +31,9 @@ class ClockSteps(unittest.TestCase):
                 self.assertEqual(ask(node, "PUT", "/kv/brief?ttl=1s", {"value": "1"}).status, 200)
                 wait_for("a key of one second expires", lambda: ask(node, "GET", "/kv/brief").status == 404)
                 ask(node, *increment)
-                for key in "leased", "expiring", "counter":
+                # To a lone node, a clock that was set forward before a start is a long outage.
+                self.assertEqual(ask(node, "GET", "/kv/expiring").status, 404 if restarts else 200)
+                for key in "leased", "counter":
                     self.assertEqual(ask(node, "GET", f"/kv/{key}?raw").body, b"1", f"{key}, at {days:+} days")
 
     def test_a_time_gives_the_right_state_or_is_refused(self):

@@ -576,6 +576,58 @@ TEST(a_lease_can_be_renewed_after_an_election_that_outlasts_it)
     cluster_free(cluster);
 }
 
+/* One clock is a year ahead, or far behind.  Each node leads in one of the runs. */
+LOOP_TEST(a_stop_of_all_nodes_counts_exactly_for_a_key_and_not_for_a_lease, 0, 12)
+{
+    struct cluster *cluster = start_three(_i);
+    struct op keepalive = { .type = OP_KEEPALIVE, .keepalive.lease = LEASE + 1 };
+    uint64_t sent_ms = cluster_now(cluster);
+    commit(cluster, put_with_ttl(LONG_TTL_MS));
+    commit(cluster,
+           command_encode_lease(&(struct lease_info){ .id = LEASE + 1, .ttl_ms = TTL_MS }));
+    cluster_run(cluster, 100);
+    cluster_set_clock(cluster, (uint32_t)_i % 3,
+                      _i % 2 ? INT64_C(31536000000) : -100 * LONG_TTL_MS);
+    for (int outage = 0; outage < 2; outage++) {
+        for (uint32_t i = 0; i < 3; i++)
+            cluster_crash(cluster, i, 0);
+        cluster_run(cluster, LONG_TTL_MS / 3);
+        for (uint32_t i = 0; i < 3; i++)
+            cluster_restart(cluster, i);
+        run_op(cluster, (uint32_t)cluster_await_leader(cluster), &keepalive);
+    }
+    ck_assert(cluster_run_until(cluster, has_ended, NULL, LONG_TTL_MS));
+    ck_assert_uint_ge(cluster_now(cluster) - sent_ms, LONG_TTL_MS);
+    ck_assert_uint_le(cluster_now(cluster) - sent_ms, LONG_TTL_MS + 100);
+    op_clear(&keepalive);
+    cluster_free(cluster);
+}
+
+/* The lease runs out during a handover, which keeps its end out of the log.  The next leader gives
+ * it its full time again. */
+LOOP_TEST(a_lease_is_not_reported_as_ended_while_its_end_can_be_lost, 0, 4)
+{
+    struct cluster *cluster = start_three(1);
+    uint32_t old = (uint32_t)cluster_await_leader(cluster), next = (old + 1) % 3;
+    struct op keepalive = { .type = OP_KEEPALIVE, .keepalive.lease = LEASE };
+    struct client_op transfer;
+    commit(cluster, command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = TTL_MS }));
+    run_op(cluster, old, &keepalive);
+    cluster_run(cluster, TTL_MS - 20);
+    cluster_pause(cluster, next, 100);
+    client_transfer(cluster, old, &transfer, cluster_id(cluster, next), TTL_MS);
+    cluster_run(cluster, 50);
+    ck_assert_uint_ne(
+        statemachine_lease(node_statemachine(cluster_node(cluster, old)), LEASE)->ending, 0);
+    keepalive.keepalive.query_only = _i % 2;
+    run_op(cluster, _i < 2 ? old : (old + 2) % 3, &keepalive);
+    ck_assert_uint_gt(keepalive.keepalive.remaining_ms, 0);
+    client_wait(&transfer);
+    ck_assert(has_lease(cluster, next));
+    op_clear(&keepalive);
+    cluster_free(cluster);
+}
+
 TEST(a_keepalive_restarts_the_ttl_of_a_key)
 {
     struct cluster *cluster = start_three(1);

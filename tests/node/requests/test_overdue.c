@@ -64,7 +64,22 @@ static void start(uint64_t seed)
     cluster_run(cluster, 2000);
 }
 
-enum request { GET, LIST, READ_IN_BATCH, TOUCH, ADD, POP, GUARD, KEEPALIVE, REQUESTS };
+enum request {
+    GET,
+    LIST,
+    READ_IN_BATCH,
+    TOUCH,
+    ADD,
+    POP,
+    GUARD,
+    KEEPALIVE,
+    COUNT,
+    LATER_PAGE,
+    DEFERRED_RANGE,
+    LEASE_KEYS,
+    TIME_LEFT,
+    REQUESTS
+};
 
 static struct op request_of(enum request request, uint64_t lease)
 {
@@ -76,13 +91,22 @@ static struct op request_of(enum request request, uint64_t lease)
         [POP] = { KV_POP, SCOPE_PREFIX, .key = prefix },
         [GUARD] = { KV_GUARD, SCOPE_PREFIX, prefix, .aspect = ASPECT_COUNT,
                     .relation = RELATION_GT },
+        [DEFERRED_RANGE] = { KV_GET, SCOPE_PREFIX, prefix, .deferrable = true },
     };
     if (request == GET)
         return (struct op){ .type = OP_GET, .get.key = key };
     if (request == LIST)
         return (struct op){ .type = OP_LIST, .list.query.prefix = prefix };
-    if (request == KEEPALIVE)
-        return (struct op){ .type = OP_KEEPALIVE, .keepalive.lease = lease };
+    if (request == COUNT)
+        return (struct op){ .type = OP_LIST,
+                            .list.query = { .prefix = prefix, .count_only = true } };
+    if (request == LATER_PAGE)
+        return (struct op){ .type = OP_LIST, .list.query = { .end = slice_text("d"), .limit = 1 } };
+    if (request == LEASE_KEYS)
+        return (struct op){ .type = OP_LEASE_GET, .lease.id = lease };
+    if (request == KEEPALIVE || request == TIME_LEFT)
+        return (struct op){ .type = OP_KEEPALIVE,
+                            .keepalive = { .lease = lease, .query_only = request == TIME_LEFT } };
     if (request == GUARD)
         return (
             struct op){ .type = OP_WRITE,
@@ -91,27 +115,45 @@ static struct op request_of(enum request request, uint64_t lease)
     return write_of(&ops[request], 1);
 }
 
+static bool has_key_at(struct kv_position view)
+{
+    struct op op = request_of(GET, 0);
+    op_read_at(&op, view);
+    submit((uint32_t)cluster_await_leader(cluster), &op);
+    enum err err = await(&op);
+    op_clear(&op);
+    ck_assert(err == OK || err == ERR_KEY_NOT_FOUND);
+    return err == OK;
+}
+
 static bool has_seen_key(enum request request, struct op *op)
 {
     enum err err = await(op);
-    if (request == GET || request == TOUCH || request == KEEPALIVE) {
+    if (request == GET || request == TOUCH || request == KEEPALIVE || request == TIME_LEFT) {
         ck_assert(err == OK || err == ERR_KEY_NOT_FOUND || err == ERR_NO_LEASE);
         return err == OK;
     }
     ck_assert_int_eq(err, OK);
-    if (request == LIST)
+    if (request == LIST || request == COUNT)
         return op->list.page.n > 0;
+    if (request == LATER_PAGE)
+        return has_key_at(kv_view_at(op->read.seen_revision));
+    if (request == DEFERRED_RANGE)
+        return has_key_at(op->write.result->results->view);
+    if (request == LEASE_KEYS)
+        return op->lease.found;
     if (request == GUARD)
         return !op->write.result->otherwise;
     return request == ADD ? !op->write.result->results->created
                           : op->write.result->results->value.size > 0;
 }
 
-/* More keys are due before it than several entries delete, and the nodes are cut off from each
- * other until the request arrives. */
-LOOP_TEST(no_request_sees_a_key_that_has_run_out_during_an_outage, 0, REQUESTS *NODES)
+/* More keys are due before it than several entries delete.  The nodes are cut off from each other,
+ * or are all down, until the request arrives. */
+LOOP_TEST(no_request_sees_a_key_that_has_run_out_during_an_outage, 0, 2 * REQUESTS * NODES)
 {
-    enum request request = (enum request)(_i / NODES);
+    enum request request = (enum request)(_i / NODES % REQUESTS);
+    bool are_down = _i >= REQUESTS * NODES;
     struct kv_op others[BATCH];
     start((uint64_t)_i);
     for (int batch = 0; batch < 24; batch++) {
@@ -119,13 +161,18 @@ LOOP_TEST(no_request_sees_a_key_that_has_run_out_during_an_outage, 0, REQUESTS *
             others[i] = append_to("others/", TTL_MS);
         write_now(others, BATCH);
     }
+    write_now((struct kv_op[]){ append_to("a/", LONG_MS), append_to("a/", LONG_MS) }, 2);
     uint64_t lease = ++last_lease;
     write_now(&(struct kv_op){ KV_SET, .key = slice_text("code/1"), .value = slice_text("7"),
                                .lease = lease, .ttl_ms = TTL_MS },
               1);
     for (uint32_t i = 0; i < NODES; i++)
         cluster_isolate(cluster, i, true);
+    for (uint32_t i = 0; are_down && i < NODES; i++)
+        cluster_crash(cluster, i, 0);
     cluster_run(cluster, 3 * TTL_MS);
+    for (uint32_t i = 0; are_down && i < NODES; i++)
+        cluster_restart(cluster, i);
     struct op op = request_of(request, lease);
     submit((uint32_t)_i % NODES, &op);
     for (uint32_t i = 0; i < NODES; i++)
@@ -161,9 +208,9 @@ static void start_expiring(void)
     cluster_run(cluster, first_due_ms + SPREAD_MS / 4 - cluster_now(cluster));
 }
 
-LOOP_TEST(a_range_in_which_keys_expire_all_the_time_can_be_read, 0, 3)
+LOOP_TEST(a_range_in_which_keys_expire_all_the_time_can_be_read, 0, 4)
 {
-    static const enum request requests[] = { LIST, POP, GUARD };
+    static const enum request requests[] = { LIST, POP, GUARD, COUNT };
     start_expiring();
     for (uint32_t node = 0; node < NODES; node++) {
         uint64_t began_ms = cluster_now(cluster);

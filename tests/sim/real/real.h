@@ -515,6 +515,10 @@ void real_versions_refusal(const struct refusal *refusal);
 
 /* real_clocks.c */
 uint64_t real_wall_ms(const struct real_node *m);
+/* Returns true if most clocks may have been wrong, and the entry counts that as an outage. */
+bool real_clocks_mistook_outage(const struct record *record);
+/* Returns how far the entry's stamp was behind the true time. */
+uint64_t real_clocks_lag_us(const struct record *record, uint64_t proposed_us);
 void real_clocks_reset(void);
 void real_clocks_begin(struct real_world *w); /* before the nodes start */
 void real_clocks_set(struct real_world *w, uint32_t i);

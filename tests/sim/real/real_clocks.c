@@ -67,6 +67,17 @@ void real_clocks_excuse(void)
     clocks.is_excused = true;
 }
 
+bool real_clocks_mistook_outage(const struct record *record)
+{
+    return (!clocks.is_one_wrong || clocks.is_excused) && record->elapsed_ms >= DAY_MS / 2;
+}
+
+uint64_t real_clocks_lag_us(const struct record *record, uint64_t proposed_us)
+{
+    uint64_t proposed_ms = START_MS + proposed_us / 1000;
+    return proposed_ms > record->time_ms ? (proposed_ms - record->time_ms) * 1000 : 0;
+}
+
 void real_clocks_turn(const struct real_node *m)
 {
     const struct node *node = m->node;

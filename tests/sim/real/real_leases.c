@@ -3,7 +3,9 @@
  * No lease may end before that (I19), by whatever clock its leader measures.  One lease is never
  * renewed, and one is a key's own, which is touched.  These two may not outlast their time by more
  * than a fifth, counting only the time in which a leader proposed entries that were committed
- * (I30). */
+ * (I30).  The key is excused from I19 if wrong wall clocks have looked like an outage.  An
+ * outage counts from the last entry's stamp, so the key may also end early by that stamp's lag,
+ * which the simulator's drifting clocks cause. */
 #include "tests/sim/real/real.h"
 
 #include <inttypes.h>
@@ -20,6 +22,8 @@ static struct {
     uint64_t id;
     uint64_t until_us; /* promised; 0: nothing yet */
     bool granted;
+    bool is_excused;
+    uint64_t lag_us;           /* of the last stamps of the terms that have ended since its put */
     uint64_t ended_us;         /* its end was committed; 0: it was not */
     bool left;                 /* it is not renewed any more */
     raft_index index;          /* of its grant or latest touch; 0: not committed yet */
@@ -28,10 +32,12 @@ static struct {
     char key[24];
 } leases[LEASES];
 static uint64_t last_id;
+static uint64_t latest_lag_us; /* of the stamp of the latest committed entry */
 
 static struct proposal {
     raft_term term;
-    uint64_t at_us;                /* 0: this time does not count */
+    uint64_t at_us; /* 0: this time does not count */
+    uint64_t proposed_us;
 } proposals[REAL_LOG_MAX], latest; /* by index; the latest committed */
 
 struct ask {
@@ -49,7 +55,7 @@ uint64_t real_lease_promised_us(const struct real_world *w)
 static void check(const struct real_world *w, uint32_t slot)
 {
     uint64_t until_us = leases[slot].until_us, ended_us = leases[slot].ended_us;
-    MUST(ended_us == 0 || until_us <= ended_us,
+    MUST(leases[slot].is_excused || ended_us == 0 || until_us <= ended_us + leases[slot].lag_us,
          "I19: lease %" PRIu64 " ended %" PRIu64 " us early, at %" PRIu64, leases[slot].id,
          until_us - ended_us, w->now_us);
 }
@@ -94,7 +100,7 @@ void real_leases_turn(struct real_world *w, const struct real_node *m)
          node->role == RAFT_LEADER && i > w->committed && i < REAL_LOG_MAX &&
          proposals[i].term < node->term;
          i--)
-        proposals[i] = (struct proposal){ node->term, counts ? w->now_us : 0 };
+        proposals[i] = (struct proposal){ node->term, counts ? w->now_us : 0, w->now_us };
     /* Only the state shows whether a COMMAND_EXPIRE has deleted the key. */
     if (leases[TOUCHED].granted && leases[TOUCHED].ended_us == 0 && !m->corrupted &&
         applied >= leases[TOUCHED].index &&
@@ -105,8 +111,9 @@ void real_leases_turn(struct real_world *w, const struct real_node *m)
 static void check_lateness(const struct real_world *w, const struct record *record)
 {
     const struct proposal before = latest;
-    latest = proposals[record->index].term == record->term ? proposals[record->index]
-                                                           : (struct proposal){ record->term, 0 };
+    latest = proposals[record->index].term == record->term
+                 ? proposals[record->index]
+                 : (struct proposal){ record->term, 0, w->now_us };
     for (uint32_t i = UNRENEWED; i <= TOUCHED; i++) {
         if (!leases[i].granted || leases[i].ended_us != 0)
             continue;
@@ -128,7 +135,11 @@ void real_leases_committed(struct real_world *w, const struct record *record)
     struct command command;
     if (!w->options.leases)
         return;
+    if (record->term != latest.term)
+        leases[TOUCHED].lag_us += latest_lag_us;
     check_lateness(w, record);
+    latest_lag_us = real_clocks_lag_us(record, latest.proposed_us);
+    leases[TOUCHED].is_excused |= real_clocks_mistook_outage(record);
     if (record->kind != RAFT_DATA || command_decode(record->payload, ops, &command) != OK)
         return;
     for (uint32_t i = 0; i < LEASES; i++) {
@@ -163,7 +174,7 @@ void real_leases_begin(struct real_world *w)
     memset(leases, 0, sizeof leases);
     memset(proposals, 0, sizeof proposals);
     latest = proposals[0];
-    last_id = 0;
+    last_id = latest_lag_us = 0;
     w->options.leases = w->seed % 3 == 2; /* not drawn, like the roles */
     w->coverage[REAL_LEASE_RUNS] += w->options.leases;
     if (w->options.leases)

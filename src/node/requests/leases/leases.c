@@ -15,8 +15,9 @@
  *   - A new leader gives each lease its full time again, minus any time in which the lease
  *     certainly had no keepalive.  The log shows such times, because a lease's first keepalive in
  *     each term is logged.
- *   - Once the leader has proposed an entry that ends a lease, it refuses keepalives for that
- *     lease, because the entry may be applied at any moment.
+ *   - Once the leader has decided to end a lease, it answers no request about that lease until the
+ *     end is applied.  It cannot renew the lease, because the entry may be applied at any moment.
+ *     Nor can it report the end, because the entry may be lost, and the next leader may renew.
  *   - A new leader answers keepalives only after it has applied all entries of earlier terms,
  *     because one of those entries may end the lease.
  *   - A leader may lose its leadership after it has queued the expiry of a lease, but before it has
@@ -102,7 +103,7 @@ void leases_decode_keepalive(struct op *op)
 
 /* Checks a keepalive for an own lease.  The lease must exist, and unless the keepalive is
  * `readonly`, the client must be allowed to renew it.  Fills `result` with the answer for the
- * client, but does not renew the lease: that takes a log entry. */
+ * client, but does not renew the lease: that takes a log entry.  Fails like `renew`. */
 static enum err check_own_lease(struct node *node, const struct command *command,
                                 struct kv_result *result)
 {
@@ -115,12 +116,17 @@ static enum err check_own_lease(struct node *node, const struct command *command
         return err;
     uint64_t passed_ms =
         saturating_sub(lease_clock_at(node, node_now(node)), lease.silent_since_ms);
+    if (lease.n_keys == 0 || passed_ms >= full_ttl_ms(&lease))
+        return ERR_OVERDUE;
     result->type = KV_SET;
     result->ttl_ms = lease.info.ttl_ms;
-    result->remaining_ms = saturating_sub(lease.info.ttl_ms, command->readonly ? passed_ms : 0);
+    result->remaining_ms =
+        max_u64(saturating_sub(lease.info.ttl_ms, command->readonly ? passed_ms : 0), 1);
     return OK;
 }
 
+/* Returns ERR_OVERDUE if the lease is about to end, so that the answer must wait.  A lease that
+ * exists has at least 1 ms left, because 0 would report it as ended. */
 static enum err renew(struct node *node, const struct command *command, struct kv_result *result)
 {
     uint64_t now_ms = node_now(node);
@@ -132,9 +138,8 @@ static enum err renew(struct node *node, const struct command *command, struct k
     bool ends = lease != NULL && lease->ending == node->term;
     if (lease == NULL)
         return check_own_lease(node, command, result);
-    /* A lease cannot be renewed once the leader has proposed to end it. */
-    if (!command->readonly && ends)
-        return ERR_NO_LEASE;
+    if (ends)
+        return ERR_OVERDUE;
     /* An import from etcd gives a key a placeholder lease if the key's real lease is unknown.  A
      * placeholder cannot be renewed.  The flag `is_own` is set on placeholders and on own
      * leases.  Own leases were handled above, so here the flag means a placeholder. */
@@ -152,7 +157,7 @@ static enum err renew(struct node *node, const struct command *command, struct k
     uint64_t due = leases_due_ms(node, lease, now_ms);
     result->type = KV_SET;
     result->ttl_ms = lease->info.ttl_ms;
-    result->remaining_ms = due > now_ms && !ends ? min_u64(due - now_ms, lease->info.ttl_ms) : 0;
+    result->remaining_ms = due > now_ms ? min_u64(due - now_ms, lease->info.ttl_ms) : 1;
     return OK;
 }
 
@@ -202,14 +207,15 @@ static void on_renewal_logged(struct op *logged)
     const struct logged_keepalive waiting = *(struct logged_keepalive *)logged->user;
     struct node *node = waiting.node;
     free(logged->user);
-    if (logged->err == OK && waiting.is_own) {
-        /* Fetch the lease's current time to live into `renewed`, for the reply.  Another write may
-         * have changed that value while the keepalive's log entry was pending. */
-        const struct command query = { .lease.id = waiting.id, .readonly = true };
-        struct kv_result renewed = { 0 };
-        waiting.op->err = check_own_lease(node, &query, &renewed);
+    /* Another write may have changed the time to live while the keepalive's entry was pending. */
+    const struct command query = { .lease.id = waiting.id, .readonly = true };
+    struct kv_result renewed = { 0 };
+    enum err err =
+        logged->err == OK && waiting.is_own ? check_own_lease(node, &query, &renewed) : ERR_OVERDUE;
+    if (err != ERR_OVERDUE) {
+        waiting.op->err = err;
         answer_keepalive(node, waiting.op, &renewed);
-    } else if (!waiting.is_own && (logged->err == OK || logged->err == ERR_NO_LEASE)) {
+    } else if (logged->err == OK || logged->err == ERR_NO_LEASE) {
         /* The commit shows that a majority has followed this node in the entry's term. */
         waiting.op->write.confirming_term = logged->write.only_term;
         leases_confirmed(node, waiting.op);
@@ -271,7 +277,13 @@ bool leases_confirmed(struct node *node, struct op *op)
     }
     bool is_valid = command_decode(blob_slice(op->write.command), NULL, &command) == OK &&
                     command.type == COMMAND_KEEP_LEASE;
-    op->err = is_valid ? renew(node, &command, &renewed) : ERR_BAD_REQUEST;
+    enum err err = is_valid ? renew(node, &command, &renewed) : ERR_BAD_REQUEST;
+    if (err == ERR_OVERDUE) {
+        op->write.confirming_term = node->term;
+        reads_await_next_entry(node, op);
+        return true;
+    }
+    op->err = err;
     if (op->err == OK && !command.readonly && log_renewal(node, op, command.lease.id))
         return true;
     answer_keepalive(node, op, &renewed);
@@ -363,7 +375,7 @@ static uint64_t next_check_ms(const struct node *node, const struct lease *lease
 /* ---- COMMAND_EXPIRE, which deletes the keys that are due, and records the time in an idle log
  *
  * The time between a leader's last entry and the next election can be lost.  It does not count
- * against granted leases, and if the next leader has restarted, it is not on the lease clock at
+ * against granted leases, and if no majority knows the time, it may not be on the lease clock at
  * all.  Leases then end later by as much.  To bound that loss, the leader does not let the log stay
  * idle for long while a lease is counting down. */
 

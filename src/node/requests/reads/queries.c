@@ -150,6 +150,28 @@ bool query_has_overdue_keys(struct node *node, struct op *op)
     return choose_overdue_time(node, &op->read) == OK && op->read.overdue_ms != 0;
 }
 
+/* A count, the later pages of a list and the ranges of etcd's transactions are bound to a revision
+ * before their keys are visited.  So such a read begins only when no key of its range is overdue.
+ * Searching the overdue keys is usually much cheaper than visiting the range.
+ *
+ * Returns false if the search needs another turn.  Otherwise sets `*err`, to ERR_OVERDUE if the
+ * read must wait. */
+static bool search_overdue(struct node *node, struct op *op, uint64_t *work, enum err *err)
+{
+    struct read_point *read = &op->read;
+    *err = choose_overdue_time(node, read);
+    if (*err != OK || read->overdue_ms == 0 || read->due.has_ended)
+        return true;
+    if (work == NULL)
+        return false;
+    *err = op->type == OP_LIST
+               ? statemachine_refuse_overdue_in_list(node->sm, read->overdue_ms, &read->due,
+                                                     &op->list.query, work)
+               : statemachine_refuse_overdue_in_txn(node->sm, read->overdue_ms, &read->due,
+                                                    blob_slice(op->write.command), work);
+    return *err != OK || read->due.has_ended;
+}
+
 /* Chooses the revision at which the request reads, and stores it in `read->view`, unless an earlier
  * call has done so.  Sets `*err` if the requested revision cannot be read, for example because it
  * is compacted.
@@ -238,8 +260,7 @@ static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err
 {
     struct list_query query = op->list.query;
     struct auth_identity identity = { 0 };
-    /* A count may include overdue keys, or it would have to visit every key. */
-    query.overdue_ms = query.count_only ? 0 : op->read.overdue_ms;
+    query.overdue_ms = op->read.searches_overdue || query.locks_only ? 0 : op->read.overdue_ms;
     /* access.c allows a list with a delimiter even if the client may read only a part of the range.
      * So the list itself must skip the keys that the client may not read. */
     if (query.delimiter.size > 0 && token_of(op) != 0) {
@@ -248,13 +269,22 @@ static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err
     }
     if (!op->list.page.complete)
         *err = statemachine_list(node->sm, op->read.view, &query, &op->list.page, work);
+    if (*err == OK && op->list.page.more && query.overdue_ms != 0) {
+        op_clear_result(op);
+        op->read.view.revision = 0;
+        op->read.searches_overdue = true;
+        return false;
+    }
     return *err != OK || (op->list.page.complete &&
                           (!op->list.with_leases || add_leases(node, &op->list, work, err)));
 }
 
 static bool read_keys(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
-    if (!choose_view(node, &op->read, work, err))
+    bool searches = op->read.searches_overdue && op->read.view.revision == 0;
+    if (searches && !search_overdue(node, op, work, err))
+        return false;
+    if (*err == OK && !choose_view(node, &op->read, work, err))
         return false;
     bool done;
     if (*err != OK)
@@ -288,7 +318,8 @@ static bool run_program(struct node *node, struct op *op, uint64_t *work, enum e
     struct command_result result;
     bool done;
     if (op->write.program == NULL) {
-        *err = choose_overdue_time(node, &op->read);
+        if (!search_overdue(node, op, work, err))
+            return false;
         if (*err != OK)
             return true;
         op->write.program = program_state_new();
@@ -326,7 +357,11 @@ static bool get_lease(struct node *node, struct op *op, uint64_t *work, enum err
     enum err found = statemachine_read_lease(node->sm, get->id, &lease);
     get->found = found == OK;
     *err = found == ERR_NO_LEASE ? OK : found;
-    if (!get->found)
+    if (get->found)
+        *err = choose_overdue_time(node, &op->read);
+    if (get->found && *err == OK)
+        *err = statemachine_refuse_overdue(node->sm, get->id, op->read.overdue_ms);
+    if (!get->found || *err != OK)
         return true;
     get->entry = (struct lease_entry){ lease.info, lease.n_keys };
     *err = statemachine_lease_keys(node->sm, get->id,

@@ -36,6 +36,7 @@
 #include <peer/peer.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_compaction.h>
+#include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_reads.h>
 
 enum {
@@ -393,6 +394,8 @@ void reads_submit(struct node *node, struct op *op)
     op->read.stage = READ_STATE;
     op->read.view.revision = 0;
     op->read.lease_clock_ms = 0;
+    op->read.searches_overdue = op->type == OP_LIST && op->list.query.count_only;
+    op->read.due = (struct due_cursor){ 0 };
     op->read.awaited_pages = 0;
     op->read.page_waits = 0;
     /* A read can ask for the state in the middle of a transaction.  For example, revision 7 with a
@@ -430,6 +433,13 @@ void reads_submit_barrier(struct node *node, struct op *op)
 {
     op->read.stage = READ_BARRIER;
     submit_for_admission(node, op, false);
+}
+
+void reads_await_next_entry(struct node *node, struct op *op)
+{
+    node->n_reads++;
+    op->read.stage = READ_BARRIER;
+    set_read_index(node, op, visible_index(node, op) + 1);
 }
 
 void reads_submit_auth_recheck(struct node *node, struct op *op)

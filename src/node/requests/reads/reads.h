@@ -21,6 +21,9 @@ void reads_submit_index_only(struct node *node, struct op *op);
 /* Makes a request of any type wait, like a linearizable read, until this node has applied every
  * entry that is committed now.  Then calls node->on_barrier_passed, which continues the request. */
 void reads_submit_barrier(struct node *node, struct op *op);
+/* Makes a request that has just passed a barrier wait for one more entry.  Then calls
+ * node->on_barrier_passed again. */
+void reads_await_next_entry(struct node *node, struct op *op);
 /* Call when this node's copy of the permissions denies a request, but may be out of date.  Like
  * reads_submit_barrier, this lets the node catch up, so that the request can be checked again.
  *
