@@ -3,6 +3,7 @@
  * In a continuous backup, backup_choice_find says where the requested state is.  This file finds
  * the latest intact checkpoint before that target, and verifies the entries in between. */
 #include <backup/backup_source.h>
+#include <statemachine/statemachine_leases.h>
 
 #include <backup/backup_choice.h>
 #include <backup/backup_folder.h>
@@ -314,4 +315,9 @@ void backup_source_close(struct backup_source *source)
 {
     close_file(source);
     backup_listing_fini(&source->listing);
+}
+
+void backup_source_estimate_time(const struct backup_source *source, struct statemachine *sm)
+{
+    statemachine_estimate_applied_time(sm, max_u64(source->current_ms, source->file.current_ms));
 }

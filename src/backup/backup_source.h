@@ -60,6 +60,10 @@ void backup_source_close(struct backup_source *source);
 MUST_CHECK enum err backup_source_replay(struct backup_source *source, struct state_store *state,
                                          struct statemachine **out);
 
+/* A state that release 0.2.0 has saved lacks the time of its last entry, from which the keys' own
+ * times to live go on.  This gives `sm`, the requested state, the best estimate. */
+void backup_source_estimate_time(const struct backup_source *source, struct statemachine *sm);
+
 typedef enum err backup_read_fn(void *arg, struct statemachine *sm, uint64_t revision);
 /* Lets `fn` read the backed-up data.  `fn` gets a state machine, and must read the keys as of
  * `revision` (source->revision).  Fails if `fn` fails.

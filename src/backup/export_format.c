@@ -34,6 +34,8 @@ void export_write_item(struct export_writer *writer, const struct export_item *i
         json_u64(&line, "ttl_ms", item->ttl_ms);
     if (item->lease != 0)
         json_id(&line, "lease", item->lease);
+    if (item->expires_ms != 0)
+        json_u64(&line, "expires_ms", item->expires_ms);
     json_close(&line, '}');
     json_end(&line);
     if (writer->sums != NULL)
@@ -125,14 +127,14 @@ static bool read_line(struct export_reader *reader, struct slice *line)
 
 /* ---- reading objects */
 
-enum { KEY, KEY_B64, VALUE, VALUE_B64, TTL_MS, LEASE, COUNT, SHA256, FIRST_IGNORED };
+enum { KEY, KEY_B64, VALUE, VALUE_B64, TTL_MS, LEASE, EXPIRES_MS, COUNT, SHA256, FIRST_IGNORED };
 enum { IGNORED_MEMBERS = 3, MEMBERS = FIRST_IGNORED + IGNORED_MEMBERS };
 
 /* The members that a line may have, in the order of the enum above.  The last three are accepted
  * but ignored, so that the items of `holdfast list --output=json` can be imported too. */
-static const char *const names[MEMBERS] = { "key",      "key_b64",         "value",  "value_b64",
-                                            "ttl_ms",   "lease",           "count",  "sha256",
-                                            "revision", "create_revision", "version" };
+static const char *const names[MEMBERS] = { "key",    "key_b64",  "value",           "value_b64",
+                                            "ttl_ms", "lease",    "expires_ms",      "count",
+                                            "sha256", "revision", "create_revision", "version" };
 
 static bool is_blank(const char *text, const char *end)
 {
@@ -177,8 +179,9 @@ static bool parse(struct export_reader *reader, struct slice line, cJSON *member
         while (i < MEMBERS && strcmp(names[i], member->string) != 0)
             i++;
         if (i == MEMBERS)
-            return reject(&reader->why, "has an unknown member; a key has \"key\" or \"key_b64\", "
-                                        "\"value\" or \"value_b64\", \"ttl_ms\" and \"lease\"");
+            return reject(&reader->why,
+                          "has an unknown member; a key has \"key\" or \"key_b64\", "
+                          "\"value\" or \"value_b64\", \"ttl_ms\", \"expires_ms\" and \"lease\"");
         if (members[i] != NULL)
             return reject(&reader->why, "has \"%s\" twice", names[i]);
         members[i] = member;
@@ -226,10 +229,13 @@ static bool read_item(cJSON *const *members, struct export_item *item, struct er
     if (!read_bytes(members, KEY, 1, KEY_SIZE_MAX, &item->key, why) ||
         !read_bytes(members, VALUE, 0, VALUE_SIZE_MAX, &item->value, why))
         return false;
-    if ((members[TTL_MS] != NULL || members[LEASE] != NULL) &&
+    if ((members[TTL_MS] != NULL || members[LEASE] != NULL || members[EXPIRES_MS] != NULL) &&
         !read_number(members[TTL_MS], LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &item->ttl_ms))
         return reject(why, "needs a \"ttl_ms\" from %d to %llu", LEASE_TTL_MIN_MS,
                       LEASE_TTL_MAX_MS);
+    if (members[EXPIRES_MS] != NULL &&
+        !read_number(members[EXPIRES_MS], 1, 1ULL << 53, &item->expires_ms))
+        return reject(why, "has an \"expires_ms\" that is not a time in milliseconds since 1970");
     if (members[LEASE] == NULL)
         return true;
     bool is_id = lease != NULL && text_read_id(slice_text(lease), &item->lease) && item->lease != 0;

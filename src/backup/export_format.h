@@ -1,7 +1,7 @@
 /* export_format.h - writes and reads an export, which has one JSON object per line:
  *
  *     {"key":"a","value":"1"}
- *     {"key_b64":"/w==","value":"2","ttl_ms":30000}
+ *     {"key_b64":"/w==","value":"2","ttl_ms":30000,"expires_ms":1798761600000}
  *     {"key":"c","value":"3","ttl_ms":10000,"lease":"4f1c09a2b7d3e655"}
  *     {"count":3,"revision":58,"sha256":"..."}
  *
@@ -23,6 +23,9 @@ struct export_item {
     /* The id of the lease that the key is bound to.  It is 0 if the key does not expire, or has a
      * time to live of its own. */
     uint64_t lease;
+    /* When the key expires, in milliseconds since 1970 on the cluster's clock.  If 0, `ttl_ms`
+     * counts from the import. */
+    uint64_t expires_ms;
 };
 
 /* ---- writing */

@@ -163,6 +163,18 @@ class Commands(SharedCluster):
             [(f"brief/{name}", kind) for name in ("a", "own", "z") for kind in ("delete", "put")],
         )
 
+    def test_an_import_names_the_first_hundred_keys_that_it_skips(self):
+        for count, rest in (100, []), (101, ["  and 1 more"]):
+            keys = [f"held/{i:03}" for i in range(count)]
+            self.db.batch([holdfast.op.put(key, "live", ttl=3600) for key in keys])
+            items = [{"key": key, "value": "old"} for key in [*keys, "held/free"]]
+            done = self.command("import", self.write("held", lines_of(*items)), "--output=json")
+            self.assertEqual((done.returncode, json.loads(done.stdout)["skipped"]), (1, count))
+            named = [line for line in done.stderr.splitlines() if line.startswith("  ")]
+            self.assertEqual(named, [f'  "{key}"' for key in keys[:100]] + rest)
+            self.assertEqual(self.db.get("held/free").text, "old")
+        self.db.batch([holdfast.op.delete_prefix("held/")])
+
     def test_progress_is_shown_only_on_a_terminal(self):
         file = self.write("one", lines_of({"key": "shown", "value": ""}))
         for words, text in (
@@ -286,6 +298,8 @@ class Commands(SharedCluster):
                     ({**good, "ttl_ms": 999}, "ttl_ms"),
                     ({**good, "ttl_ms": 1000.5}, "ttl_ms"),
                     ({**good, "lease": "1" * 16}, "ttl_ms"),
+                    ({**good, "expires_ms": 1}, "ttl_ms"),
+                    ({**good, "ttl_ms": 1000, "expires_ms": "soon"}, "expires_ms"),
                     ({**good, "ttl_ms": 1000, "lease": "x"}, "hexadecimal"),
                     ({"key": "a", "value": "v" * (10 * 1024 * 1024 + 1)}, "10485761 bytes"),
                 ]

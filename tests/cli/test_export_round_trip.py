@@ -5,7 +5,6 @@ A sanitizer hides the use of memory, so such a build gets less data.
 HOLDFAST_EXPORT_KEYS: how many keys make the round trip (20,000; a million in check-long)."""
 
 import contextlib
-import filecmp
 import os
 import random
 import re
@@ -18,6 +17,7 @@ from support.commands import backup
 
 KEYS = env_int("HOLDFAST_EXPORT_KEYS", 4000 if SANITIZED else 20_000)
 KEY_MAX, VALUE_MAX = 8192, 1536 * 1024
+HOUR_MS, STARTED_MS = 3600_000, time.time() * 1000
 LARGEST_MIB = 3 if SANITIZED else 10  # above 2 MiB, an import sends one batch at a time
 
 
@@ -37,14 +37,20 @@ def measure(*words, **streams):
     return peak
 
 
+def in_hours(found):
+    return b"%d %d" % (round(int(found[1]) / HOUR_MS), round((int(found[2]) - STARTED_MS) / HOUR_MS))
+
+
 def comparable(path):
-    """The lines of an export, with leases numbered as they appear."""
+    """The lines of an export, with leases numbered as they appear.  Deadlines are measured, and an import shortens
+    a key's own time to live to what is left, so those are rounded to hours."""
     numbers = {}
     with open(path, "rb") as file:
         for line in file:
             if not line.startswith(b'{"count"'):
+                rounded = re.sub(rb'"ttl_ms":(\d+),"expires_ms":(\d+)}$', in_hours, line)
                 yield re.sub(
-                    rb'"lease":"(\w+)"', lambda found: b"%d" % numbers.setdefault(found[1], len(numbers)), line
+                    rb'"lease":"(\w+)"', lambda found: b"%d" % numbers.setdefault(found[1], len(numbers)), rounded
                 )
 
 
@@ -108,7 +114,8 @@ class RoundTrip(unittest.TestCase):
 
             self.assertEqual(backup(source.nodes[0], path("backup"), "--timeout=60s").returncode, 0)
             export("third", "--backup=" + path("backup"))
-            self.assertTrue(filecmp.cmp(path("first"), path("third"), shallow=False))
+            pairs = zip(comparable(path("first")), comparable(path("third")), strict=True)
+            self.assertTrue(all(one == other for one, other in pairs))
 
     def test_values_of_the_largest_possible_size_survive(self):
         with Cluster(1, f"--max-request-size={LARGEST_MIB}MiB") as cluster, cluster.client() as db:

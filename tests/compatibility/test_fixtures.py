@@ -13,11 +13,12 @@ import re
 import runpy
 import shutil
 import sys
+import time
 import unittest
 
-from support import ram_disk
+from support import disk_faults, ram_disk
 from support.auth import ROOT, root_file
-from support.cluster import PATIENT, TOP, Cluster, ask, main, wait_for
+from support.cluster import PATIENT, TOP, Cluster, ask, main
 from support.commands import backup, output_of, restore
 from support.follower import exported
 
@@ -160,19 +161,37 @@ class Fixtures(unittest.TestCase):
                         {key.encode(): kv["value"].encode() for key, kv in moment["keys"].items()},
                     )
 
-    def test_keys_of_an_early_backup_keep_their_time_to_live(self):
-        with contextlib.closing(Cluster(1, environment=PATIENT)) as cluster:  # not started before the restore
-            # The static program is tested in a root directory without the sources.
-            copy = shutil.copy(f"{TOP}/tests/compatibility/before-0.2.0-ttl.backup", cluster.directory)
-            restore(cluster, copy, "--min-revision=1")
-            node = cluster.start().wait_leader()
-            with node.client() as db:
-                self.assertEqual([db.list(key)[0].ttl for key in ("day", "replaced")], [86400, 7200])
-                self.assertEqual(db.batch([{"type": "touch", "key": "day", "ttl": "1h"}]).results[0].ttl, 3600)
-                wait_for("the key with a ttl of 3 s expires", lambda: db.get("short") is None)
-                self.assertEqual([item.key for item in db.list("")], ["day", "replaced"])
-            self.assertEqual(node.stop(), 0)
-            output_of("doctor", f"--data-dir={cluster.directory}/data", f"--id={node.name}")
+    @staticmethod
+    def early_backup(cluster):
+        """Returns the file, and the lines of its export by key."""
+        # The static program is tested in a root directory without the sources.
+        copy = shutil.copy(f"{TOP}/tests/compatibility/before-0.2.0-ttl.backup", cluster.directory)
+        lines = output_of("export", f"--backup={copy}").splitlines()[:-1]
+        return copy, {item["key"]: item for item in map(json.loads, lines)}
+
+    def test_keys_of_an_early_backup_are_exported_with_their_time_to_live(self):
+        with contextlib.closing(Cluster(1)) as cluster:
+            _, items = self.early_backup(cluster)
+        self.assertEqual(
+            {key: item["ttl_ms"] for key, item in items.items()},
+            {"day": 86400_000, "replaced": 7200_000, "short": 3000},
+        )
+
+    def test_keys_of_an_early_backup_are_restored_with_the_time_that_is_left(self):
+        for hours, left in (1, {"day": 86400, "replaced": 7200}), (3, {"day": 86400}):
+            with contextlib.closing(Cluster(1, environment=PATIENT)) as cluster:  # not started before the restore
+                copy, items = self.early_backup(cluster)
+                with contextlib.closing(disk_faults.Faults(f"{cluster.directory}/clock")) as clock:
+                    made_ms = items["day"]["expires_ms"] - items["day"]["ttl_ms"]
+                    clock.set(disk_faults.WALL_MS, made_ms + hours * 3600_000 - int(time.time() * 1000))
+                    cluster.environment = PATIENT | clock.environment()
+                restore(cluster, copy, "--min-revision=1")
+                node = cluster.start().wait_leader()
+                with node.client() as db:
+                    self.assertEqual({item.key: item.ttl for item in db.list("")}, left)
+                    self.assertEqual(db.batch([{"type": "touch", "key": "day", "ttl": "1h"}]).results[0].ttl, 3600)
+                self.assertEqual(node.stop(), 0)
+                output_of("doctor", f"--data-dir={cluster.directory}/data", f"--id={node.name}")
 
     def test_a_reader_that_follows_the_format_document_finds_the_keys(self):
         read = runpy.run_path(f"{TOP}/examples/python/read_backup.py")["contents"]

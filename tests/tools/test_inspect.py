@@ -141,8 +141,10 @@ class ExpiringRows(NodeWithKeys):
         self.assertEqual(self.node.put("ttl/leased", b"a", f"?lease={lease}").status, 200)
         self.assertEqual(self.node.put("ttl/own", b"b", "?ttl=2h").status, 200)
         wait_for("all is on the disk", lambda: self.on_disk(self.node))
+        exported = lines("inspect", "state", self.where, "--export", "--prefix=ttl/")
+        self.assertGreater(exported[1].pop("expires_ms"), self.node.status()["cluster_time_ms"] + 3600_000)
         self.assertEqual(
-            lines("inspect", "state", self.where, "--export", "--prefix=ttl/"),
+            exported,
             [
                 {"key": "ttl/leased", "value": "a", "ttl_ms": 3600_000, "lease": lease},
                 {"key": "ttl/own", "value": "b", "ttl_ms": 7200_000},

@@ -4,6 +4,8 @@
  * Only one page of keys is in memory at a time.  The last line, with the count and the checksum, is
  * written only if all went well, so `holdfast import` notices an incomplete export.
  *
+ * A key with its own time to live gets its deadline, so that the time goes on in the export.
+ *
  * The history does not record leases, and each put with a time to live ends the key's previous
  * lease.  So if an exported key's lease has ended, the export uses the time to live that the key
  * has now, or else LEASE_TTL_UNKNOWN_MS. */
@@ -21,6 +23,7 @@
 #include <base/progress_report.h>
 #include <base/slice.h>
 #include <cli/commands.h>
+#include <cli/export/cluster_time.h>
 #include <cli/keys/kv_commands.h>
 #include <cli/session/client_flags.h>
 #include <cli/session/output.h>
@@ -32,6 +35,7 @@
 #include <wire/kv.h>
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -61,28 +65,96 @@ static void warn_of_unknown_ttls(uint64_t n_keys)
 
 /* ---- from a cluster */
 
-/* Returns the result of a request that has failed, or NULL. */
-static struct holdfast_result *write_kv(struct session *session, struct export_writer *writer,
-                                        const struct holdfast_kv *kv, uint64_t *unknown_ttls)
+struct cluster_export {
+    struct session *session;
+    struct export_writer *writer;
+    struct cluster_time time;
+    uint64_t unknown_ttls;
+};
+
+static bool has_own_ttl(const struct holdfast_kv *kv)
 {
-    struct holdfast_call call = session->call;
-    call.at = NULL;
-    struct holdfast_result *now =
-        kv->lease_ttl_unknown ? holdfast_get(session->db, kv->key, &call) : NULL;
-    if (now != NULL && now->error != HOLDFAST_OK && now->error != HOLDFAST_NOT_FOUND)
-        return now;
+    return kv->expires && kv->lease == NULL;
+}
+
+/* `now` is the key as it is now, or NULL if it was not asked for or does not exist. */
+static void write_kv(struct cluster_export *export, const struct holdfast_kv *kv,
+                     const struct holdfast_kv *now)
+{
     const struct holdfast_kv *expiry =
-        now != NULL && now->n_kvs > 0 && now->kvs->expires ? now->kvs : kv;
-    struct export_item item = {
-        slice_of(kv->key.data, kv->key.size), slice_of(kv->value.data, kv->value.size),
-        expiry->lease_ttl_unknown ? LEASE_TTL_UNKNOWN_MS : expiry->lease_ttl_ms, 0
-    };
-    *unknown_ttls += expiry->lease_ttl_unknown;
+        kv->lease_ttl_unknown && now != NULL && now->expires ? now : kv;
+    struct export_item item = { slice_of(kv->key.data, kv->key.size),
+                                slice_of(kv->value.data, kv->value.size),
+                                .ttl_ms = expiry->lease_ttl_unknown ? LEASE_TTL_UNKNOWN_MS
+                                                                    : expiry->lease_ttl_ms };
     if (expiry->lease != NULL && !text_read_id(slice_text(kv->lease), &item.lease))
         item.lease = 0;
-    export_write_item(writer, &item);
+    bool is_of_past = export->session->call.at != NULL;
+    bool has_just_ended =
+        now == NULL && (has_own_ttl(kv) || (kv->lease_ttl_unknown && !is_of_past));
+    if (has_just_ended)
+        item.expires_ms = cluster_time_now(&export->time);
+    else if (has_own_ttl(expiry))
+        item.expires_ms =
+            cluster_time_now(&export->time) + (now->left_ms != 0 ? now->left_ms : item.ttl_ms);
+    export->unknown_ttls += expiry->lease_ttl_unknown && !has_just_ended;
+    export_write_item(export->writer, &item);
+}
+
+/* Writes a key whose lease has ended since the exported revision, or that is too large for a batch.
+ * Like write_page, returns the result of a request that has failed, or NULL. */
+static struct holdfast_result *write_alone(struct cluster_export *export,
+                                           const struct holdfast_kv *kv,
+                                           const struct holdfast_call *call)
+{
+    struct holdfast_result *now = holdfast_get(export->session->db, kv->key, call);
+    if (now->error != HOLDFAST_OK && now->error != HOLDFAST_NOT_FOUND)
+        return now;
+    write_kv(export, kv, now->n_kvs > 0 ? now->kvs : NULL);
     holdfast_result_free(now);
     return NULL;
+}
+
+/* A list does not say how long a key has left, so one batch asks that for the whole page.  Returns
+ * NULL if no key of the page has its own time to live. */
+static struct holdfast_result *ask_time_left(struct holdfast *db,
+                                             const struct holdfast_result *page,
+                                             const struct holdfast_call *call)
+{
+    struct holdfast_op *gets = memory_new_array(page->n_kvs + 1, sizeof *gets);
+    size_t n = 0;
+    for (size_t i = 0; i < page->n_kvs; i++)
+        if (has_own_ttl(&page->kvs[i]))
+            gets[n++] = (struct holdfast_op){ .type = HOLDFAST_OP_GET, .key = page->kvs[i].key };
+    struct holdfast_result *result = n > 0 ? holdfast_batch(db, gets, n, call) : NULL;
+    free(gets);
+    return result;
+}
+
+static struct holdfast_result *write_page(struct cluster_export *export,
+                                          const struct holdfast_result *page)
+{
+    struct holdfast *db = export->session->db;
+    struct holdfast_call call = export->session->call;
+    call.at = NULL;
+    struct holdfast_result *left = ask_time_left(db, page, &call), *failure = NULL;
+    size_t n_answers = left != NULL && left->error == HOLDFAST_OK ? left->n_ops : 0, next = 0;
+    for (size_t i = 0; failure == NULL && i < page->n_kvs; i++) {
+        const struct holdfast_kv *kv = &page->kvs[i];
+        if (!has_own_ttl(kv) && !kv->lease_ttl_unknown) {
+            write_kv(export, kv, NULL);
+            continue;
+        }
+        failure = cluster_time_read(&export->time, db, &call);
+        if (failure == NULL && has_own_ttl(kv) && next < n_answers) {
+            const struct holdfast_op_result *answer = &left->ops[next++];
+            write_kv(export, kv, answer->ok ? &answer->kv : NULL);
+        } else if (failure == NULL) {
+            failure = write_alone(export, kv, &call);
+        }
+    }
+    holdfast_result_free(left);
+    return failure;
 }
 
 static int export_cluster(struct session *session, struct holdfast_range range,
@@ -91,7 +163,7 @@ static int export_cluster(struct session *session, struct holdfast_range range,
     /* The pagination cursor from the latest list response.  It is a copy, so that the response can
      * be freed before the next request. */
     struct blob *cursor = NULL;
-    uint64_t unknown_ttls = 0;
+    struct cluster_export export = { .session = session, .writer = writer };
     /* Turn off --output=json, which would print an error to standard output, where it would become
      * a line of the export. */
     session->flags.json = false;
@@ -105,14 +177,11 @@ static int export_cluster(struct session *session, struct holdfast_range range,
                        ? client_fail_with(session, page, COMPACTED_MEANWHILE_HINT)
                        : client_fail(session, page);
         }
-        for (size_t i = 0; i < page->n_kvs; i++) {
-            struct holdfast_result *failure =
-                write_kv(session, writer, &page->kvs[i], &unknown_ttls);
-            if (failure != NULL) {
-                holdfast_result_free(page);
-                progress_line_clear();
-                return client_fail(session, failure);
-            }
+        struct holdfast_result *failure = write_page(&export, page);
+        if (failure != NULL) {
+            holdfast_result_free(page);
+            progress_line_clear();
+            return client_fail(session, failure);
         }
         if (!page->more)
             export_write_end(writer, page->revision);
@@ -121,13 +190,14 @@ static int export_cluster(struct session *session, struct holdfast_range range,
         holdfast_result_free(page);
     } while (end_page(writer) && cursor != NULL);
     blob_unref(cursor);
-    warn_of_unknown_ttls(unknown_ttls);
+    warn_of_unknown_ttls(export.unknown_ttls);
     return COMMAND_OK;
 }
 
 /* ---- from a backup */
 
 struct backup_export {
+    const struct backup_source *source;
     struct slice prefix, match;
     struct export_writer *writer;
     uint64_t unknown_ttls;
@@ -151,8 +221,9 @@ static enum err write_stored_key(struct backup_export *export, struct statemachi
         lease.ttl_ms = LEASE_TTL_UNKNOWN_MS;
         export->unknown_ttls++;
     }
-    export_write_item(export->writer, &(struct export_item){ kv->key, kv->value, lease.ttl_ms,
-                                                             lease.is_own ? 0 : kv->lease });
+    export_write_item(export->writer,
+                      &(struct export_item){ kv->key, kv->value, lease.ttl_ms,
+                                             lease.is_own ? 0 : kv->lease, lease.expires_ms });
     return OK;
 }
 
@@ -162,6 +233,7 @@ static enum err write_state(void *arg, struct statemachine *sm, uint64_t revisio
     struct list_query query = { .prefix = export->prefix, .match = export->match };
     struct blob *after = NULL;
     enum err err = OK;
+    backup_source_estimate_time(export->source, sm);
     for (bool more = true; more;) {
         struct list_result page = { 0 };
         struct kv_item kv;
@@ -183,9 +255,9 @@ static enum err write_state(void *arg, struct statemachine *sm, uint64_t revisio
 static int export_backup(const struct client_flags *flags, const struct holdfast_range *range,
                          struct export_writer *writer)
 {
-    struct backup_export export = { slice_of(range->prefix.data, range->prefix.size),
-                                    slice_of(range->match.data, range->match.size), writer, 0 };
     struct backup_source source;
+    struct backup_export export = { &source, slice_of(range->prefix.data, range->prefix.size),
+                                    slice_of(range->match.data, range->match.size), writer, 0 };
     enum err err = backup_source_open(flags->backup, flags->call.at, flags->run, &source);
     if (err == OK)
         err = backup_source_read(&source, write_state, &export);

@@ -13,12 +13,14 @@
  * because they would block the queue on behalf of a client that does not exist. */
 #include <cli/export/import_batches.h>
 
+#include <base/arithmetic.h>
 #include <base/encoding/json_tree.h>
 #include <base/encoding/lock_key.h>
 #include <base/limits.h>
 #include <base/panic.h>
 #include <base/progress_report.h>
 #include <base/slice.h>
+#include <cli/export/cluster_time.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>
@@ -55,6 +57,7 @@ struct importer {
     struct holdfast *db;
     const struct holdfast_call *call;
     uint64_t count;
+    struct cluster_time time;
 
     pthread_mutex_t mutex; /* Protects all following members. */
     struct export_reader *reader;
@@ -90,6 +93,13 @@ static bool note_result(struct importer *importer, struct holdfast_result *resul
     else
         holdfast_result_free(result);
     return good;
+}
+
+static void note_skipped(struct import_outcome *outcome, struct slice key)
+{
+    if (outcome->skipped < IMPORT_NAMED_MAX)
+        outcome->skipped_keys[outcome->skipped] = blob_copy(key);
+    outcome->skipped++;
 }
 
 /* ---- leases, with the mutex held */
@@ -180,20 +190,28 @@ static struct holdfast_bytes add_bytes(struct batch *batch, struct slice bytes)
     return holdfast_bytes(at, bytes.size);
 }
 
-/* Adds a key of the export to the batch.  Skips a key that represents a client holding or waiting
- * for a lock.  Returns false if the batch is full.  An empty batch accepts a key of any size. */
+/* Adds a key of the export to the batch.  Drops a key that has expired, and skips one that
+ * represents a client holding or waiting for a lock.  Returns false if the batch is full.  An empty
+ * batch accepts a key of any size. */
 static bool add_item(struct importer *importer, struct batch *batch, const struct export_item *item)
 {
     size_t size = item->key.size + item->value.size;
     struct holdfast_op op = { .type = HOLDFAST_OP_SET };
+    uint64_t left_ms = item->expires_ms != 0
+                           ? saturating_sub(item->expires_ms, cluster_time_now(&importer->time))
+                           : item->ttl_ms;
+    if (item->expires_ms != 0 && left_ms == 0) {
+        importer->outcome.expired++;
+        return true;
+    }
     if (item->lease != 0 && lock_key_lease(item->key) == item->lease) {
-        importer->outcome.skipped++;
+        note_skipped(&importer->outcome, item->key);
         return true;
     }
     if (batch->n == BATCH_KEYS || (batch->n > 0 && batch->size + size > BATCH_BYTES))
         return false;
     if (item->lease == 0) {
-        op.ttl_ms = item->ttl_ms;
+        op.ttl_ms = MIN(item->ttl_ms, MAX(left_ms, LEASE_TTL_MIN_MS));
     } else {
         op.lease = add_lease(batch, lease_of(importer, item));
         if (op.lease == NULL)
@@ -308,7 +326,7 @@ static void write_batch(struct importer *importer, struct batch *batch, size_t f
     }
     holdfast_result_free(result);
     if (n == 1) {
-        outcome->skipped++;
+        note_skipped(outcome, slice_of(batch->ops[first].key.data, batch->ops[first].key.size));
     } else {
         write_batch(importer, batch, first, n / 2);
         write_batch(importer, batch, first + n / 2, n - n / 2);
@@ -363,6 +381,8 @@ struct import_outcome import_write_batches(struct holdfast *db, const struct hol
     size_t n = 0;
     if (plan->largest_value > BATCH_BYTES)
         importer.outcome.failure = check_size(db, *call, plan->largest_key, plan->largest_value);
+    if (plan->has_deadlines && importer.outcome.failure == NULL)
+        importer.outcome.failure = cluster_time_read(&importer.time, db, call);
     importer.next = export_read(reader, &importer.item);
     bool in_parallel = plan->ascending && plan->largest_value <= PARALLEL_VALUE_MAX;
     while (in_parallel && n < THREADS - 1 &&

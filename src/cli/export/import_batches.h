@@ -16,13 +16,19 @@ struct import_plan {
     /* True if the keys are in strictly ascending order.  No key then occurs twice, so batches may
      * be written in parallel. */
     bool ascending;
+    bool has_deadlines; /* True if any key has `expires_ms`. */
 };
+
+enum { IMPORT_NAMED_MAX = 100 };
 
 struct import_outcome {
     /* The numbers of keys written, keys skipped, and leases granted.  `revision` is the highest
      * revision of any write.  After a failure, these fields describe the work done up to the
      * failure. */
     uint64_t keys, skipped, leases, revision;
+    uint64_t expired; /* The number of keys whose time to live has run out since the export. */
+    /* The first of the skipped keys.  The caller releases them. */
+    struct blob *skipped_keys[IMPORT_NAMED_MAX];
     /* The result of the first failed request, or NULL.  The caller frees it. */
     struct holdfast_result *failure;
     bool is_invalid; /* True if a line of the export could not be read or parsed. */

@@ -2,6 +2,7 @@
  * its keys.  So a damaged file changes nothing.  A pipe cannot be read twice, so the first pass
  * copies it to an unlinked temporary file, the spool. */
 #include <backup/export_format.h>
+#include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
@@ -79,6 +80,7 @@ static enum export_next read_all(struct export_reader *reader, struct import_pla
     enum export_next next = export_read(reader, &item);
     for (; next == EXPORT_ITEM; next = export_read(reader, &item)) {
         out->ascending &= slice_compare(slice_of(last, last_size), item.key) < 0;
+        out->has_deadlines |= item.expires_ms != 0;
         slice_copy(last, item.key);
         last_size = item.key.size;
         if (item.value.size > out->largest_value) {
@@ -117,19 +119,42 @@ static int verify(const struct input *input, bool partial, struct import_plan *o
 
 /* ---- writing */
 
+static size_t named_count(const struct import_outcome *outcome)
+{
+    return min_u64(outcome->skipped, IMPORT_NAMED_MAX);
+}
+
 static void print_outcome(const struct client_flags *flags, const struct import_outcome *outcome)
 {
     if (flags->json)
-        printf("{\"keys\":%" PRIu64 ",\"skipped\":%" PRIu64 ",\"leases\":%" PRIu64
-               ",\"revision\":%" PRIu64 "}\n",
-               outcome->keys, outcome->skipped, outcome->leases, outcome->revision);
+        printf("{\"keys\":%" PRIu64 ",\"skipped\":%" PRIu64 ",\"expired\":%" PRIu64
+               ",\"leases\":%" PRIu64 ",\"revision\":%" PRIu64 "}\n",
+               outcome->keys, outcome->skipped, outcome->expired, outcome->leases,
+               outcome->revision);
     else if (outcome->keys == 0)
         puts("imported 0 keys");
     else
         printf("imported %s, revision %" PRIu64 "\n", COUNTED(outcome->keys, "key"),
                outcome->revision);
-    if (!flags->json && outcome->skipped > 0)
-        printf("skipped %s\n", COUNTED(outcome->skipped, "leased key"));
+    if (!flags->json && outcome->expired > 0)
+        printf("%s had expired since the export\n", COUNTED(outcome->expired, "key"));
+}
+
+static int fail_for_skipped(const struct import_outcome *outcome)
+{
+    fflush(stdout);
+    command_fail(COMMAND_FAILED, "skipped %s:", COUNTED(outcome->skipped, "leased key"));
+    for (size_t i = 0; i < named_count(outcome); i++) {
+        fputs("  ", stderr);
+        text_quote(stderr, blob_slice(outcome->skipped_keys[i]), KEY_SIZE_MAX);
+        fputc('\n', stderr);
+    }
+    if (outcome->skipped > IMPORT_NAMED_MAX)
+        fprintf(stderr, "  and %" PRIu64 " more\n", outcome->skipped - IMPORT_NAMED_MAX);
+    fputs("An import writes no key of a lock, and replaces no key if that could take it from the\n"
+          "holder of a lease.  To replace such a key, delete it, and import again.\n",
+          stderr);
+    return COMMAND_FAILED;
 }
 
 static int write_all(struct session *session, const struct input *input,
@@ -146,13 +171,17 @@ static int write_all(struct session *session, const struct input *input,
     progress_line_clear();
     if (outcome.failure != NULL)
         status = client_fail(session, outcome.failure);
-    else if (outcome.is_invalid || outcome.keys + outcome.skipped != plan->count)
+    else if (outcome.is_invalid || outcome.keys + outcome.skipped + outcome.expired != plan->count)
         status = usage_error("%s changed while it was being read", input->name);
     if (status == COMMAND_OK)
         print_outcome(&session->flags, &outcome);
     else
         usage_error("imported %" PRIu64 " of %s; it is safe to import again", outcome.keys,
                     COUNTED(plan->count, "key"));
+    if (status == COMMAND_OK && outcome.skipped > 0)
+        status = fail_for_skipped(&outcome);
+    for (size_t i = 0; i < named_count(&outcome); i++)
+        blob_unref(outcome.skipped_keys[i]);
     return status;
 }
 

@@ -98,7 +98,8 @@ static bool export_key(void *arg, const struct kv_item *item, struct key_lease l
     bool has_granted_lease = lease.ttl_ms != 0 && !lease.is_own;
     export_write_item(&(struct export_writer){ .out = walk->inspect->out },
                       &(struct export_item){ item->key, item->value, lease.ttl_ms,
-                                             has_granted_lease ? item->lease : 0 });
+                                             has_granted_lease ? item->lease : 0,
+                                             lease.expires_ms });
     walk->inspect->shown++;
     return wants_more(walk);
 }

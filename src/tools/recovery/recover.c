@@ -21,6 +21,7 @@
 #include <storage/datadir/handover_request.h>
 #include <tools/doctor/cluster/doctor_recovery.h>
 #include <tools/recovery/new_cluster.h>
+#include <tools/recovery/passed_time.h>
 #include <tools/tools.h>
 
 #include <inttypes.h>
@@ -260,6 +261,8 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
         return fail(err, path, options->id, why.text);
     if (!recovery.done && !dialogue.confirmed)
         return EXIT_STATUS_USAGE;
+    if (!recovery.done)
+        passed_time_print_recovered(path, recovery.last_ms);
     const char *raft_addr = recovery.identity.raft_addr;
     printf("%s: %s with its previous flags; others join it with\n"
            "--join=%s, members of the old cluster after moving their data aside\n",

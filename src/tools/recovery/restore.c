@@ -6,10 +6,12 @@
  * id.  Instead, each run computes the id from the members' addresses, a checksum of the data, and
  * the flags that affect the restored data.  Nodes with the same data thus get the same id.  Nodes
  * of the old cluster, and nodes that were restored differently, have another id and are refused. */
+#include <auth/auth.h>
 #include <backup/backup_file.h>
 #include <backup/backup_source.h>
 #include <backup/state_flush.h>
 #include <base/arithmetic.h>
+#include <base/blob.h>
 #include <base/config/command_line.h>
 #include <base/config/values.h>
 #include <base/config/when.h>
@@ -29,16 +31,20 @@
 #include <server/options/options.h>
 #include <server/server.h>
 #include <statemachine/statemachine.h>
+#include <statemachine/statemachine_auth.h>
 #include <statemachine/statemachine_charges.h>
+#include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_members.h>
 #include <statemachine/statemachine_restore.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/directory_identity.h>
 #include <storage/state_store.h>
 #include <tools/recovery/new_cluster.h>
+#include <tools/recovery/passed_time.h>
 #include <tools/recovery/restore_running.h>
 #include <tools/tools.h>
 #include <wire/checksum.h>
+#include <wire/command/command_auth.h>
 #include <wire/configuration.h>
 #include <wire/node_identity.h>
 
@@ -61,6 +67,7 @@ struct restore {
     bool is_beside_node; /* True with --running. */
     /* The members of the cluster that the data comes from. */
     struct configuration old_members;
+    struct passed_time passed;
 };
 
 /* ---- Choosing the new cluster's id */
@@ -97,7 +104,10 @@ static void choose_identity(struct restore *restore, const struct statemachine *
      * restore gets a new id.  In a larger cluster, each member is restored separately and must
      * compute the same id, so leave the time out. */
     uint64_t salt = restore->config->n_members == 1 ? restore_time_ms : 0;
-    uint64_t members_hash = identity->cluster ^ salt;
+    /* Release 0.2.0 restores the keys that have a time to live differently, so its nodes must not
+     * form a cluster with ours. */
+    bool has_expiring_keys = statemachine_next_key_expiry(sm) != UINT64_MAX;
+    uint64_t members_hash = (identity->cluster ^ salt) + has_expiring_keys;
     uint64_t cluster =
         checksum_of(data_hash, members_hash, source->revision, restore->min_revision);
     identity->cluster = cluster != 0 ? cluster : 1;
@@ -145,6 +155,8 @@ static enum err edit_state(void *arg, struct state_store *state)
     restore->replay_sm = NULL;
     enum err err = statemachine_new(state, &restore->sm);
     struct statemachine *sm = restore->sm;
+    if (err == OK)
+        backup_source_estimate_time(restore->source, sm);
     for (bool done = false; err == OK && !done;) {
         uint64_t work = WORK_SLICE;
         err =
@@ -152,6 +164,8 @@ static enum err edit_state(void *arg, struct state_store *state)
         if (err == OK)
             err = done ? state_flush_all(sm, state) : state_flush_if_due(sm, state);
     }
+    if (err == OK)
+        err = passed_time_measure(sm, &restore->passed);
     if (err != OK)
         return err;
     return has_reserves(sm, state) ? OK : ERR_NO_SPACE;
@@ -179,17 +193,22 @@ static void print_steps_for_members(const struct restore *restore)
          "A witness needs no file, only an empty data directory.");
 }
 
-static void print_age(uint64_t current_ms)
+/* No backup knows of a later deletion, so the operator must check the list. */
+static void print_tokens(const struct statemachine *sm)
 {
-    uint64_t age_s = saturating_sub(clock_wall_ms(), current_ms) / 1000;
-    uint64_t minutes = age_s / 60, hours = minutes / 60;
-    printf("\n  data as of %s, ", TIME_TEXT(current_ms));
-    if (hours >= 24)
-        printf("%" PRIu64 "d%" PRIu64 "h ago", hours / 24, hours % 24);
-    else if (hours > 0)
-        printf("%" PRIu64 "h%" PRIu64 "m ago", hours, minutes % 60);
-    else
-        printf("%" PRIu64 "m%" PRIu64 "s ago", minutes, age_s % 60);
+    struct auth_list list = { 0 };
+    struct auth_token token;
+    statemachine_list_auth(sm, 0, &list);
+    if (list.n_tokens > 0)
+        printf("restored %s; once the cluster runs, remove any that you have deleted since the "
+               "backup, with `holdfast token delete NAME`:\n",
+               COUNTED(list.n_tokens, "token"));
+    for (uint32_t i = 0; i < list.n_tokens && token_decode(blob_slice(list.tokens[i]), &token);
+         i++) {
+        text_shell_word(stdout, "  ", token.name, false);
+        putchar('\n');
+    }
+    auth_list_clear(&list);
 }
 
 static void print_restored(const struct restore *restore, const char *path)
@@ -205,9 +224,12 @@ static void print_restored(const struct restore *restore, const char *path)
     else
         printf(", %s, digest %016" PRIx64, SIZE_TEXT(backup->info.size), backup->info.digest);
     if (source->current_ms != 0)
-        print_age(source->current_ms);
+        printf("\n  data as of %s, %s ago", TIME_TEXT(source->current_ms),
+               PASSED_TEXT(saturating_sub(clock_wall_ms(), source->current_ms)));
     printf("\n  new cluster %016" PRIx64 " of %u: %s\n", config->identity.cluster,
            config->n_members, config->identity.members);
+    passed_time_print(restore->passed);
+    print_tokens(restore->sm);
     if (!restore->is_beside_node)
         puts("Unless this is a test copy, first stop all members of the old cluster.");
     if (config->n_members > 1)

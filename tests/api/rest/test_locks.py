@@ -534,14 +534,17 @@ class Locks(SharedCluster):
                 locks = db.list("kept/")[1:-1]
                 for restore in (
                     lambda: db.revert(prefix="kept/", to=then),
-                    lambda: self.assertIn(
-                        "skipped 4 ", subprocess.check_output(self.command("import", "-"), input=export, text=True)
-                    ),
+                    lambda: self.assertIn("skipped 4 ", self.partial_import(export)),
                 ):
                     db.batch([holdfast.op.put("kept/a", "new"), holdfast.op.delete("kept/z")])
                     restore()
                     first, *others, last = db.list("kept/")
                     self.assertEqual((first.text, others, last.text), ("old", locks, "old"))
+
+    def partial_import(self, export):
+        done = subprocess.run(self.command("import", "-"), input=export, capture_output=True, text=True, check=False)
+        self.assertEqual(done.returncode, 1, done)
+        return done.stderr
 
     def test_an_import_skips_keys_that_have_a_lease_by_now(self):
         with self.cluster.client() as db, db.lease(600) as lease:
@@ -555,9 +558,9 @@ class Locks(SharedCluster):
             export = self.run_command("export", "--prefix=since/").stdout
             for key, _, options in keys:
                 db.put(key, "live", **options)
-            self.assertIn(
-                "skipped 4 leased keys", subprocess.check_output(self.command("import", "-"), input=export, text=True)
-            )
+            said = self.partial_import(export)
+            self.assertIn("skipped 4 leased keys", said)
+            self.assertEqual([key for key, _, _ in keys if f'"{key}"' in said], [key for key, _, more in keys if more])
             self.assertEqual(
                 [item.key for item in db.list("since/") if item.text != "live"], ["since/plain/1", "since/plain/600000"]
             )
