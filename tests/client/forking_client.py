@@ -58,7 +58,7 @@ def connections():
     for times in 0, 20:  # the first child only closes the client
         if (child := os.fork()) == 0:
             with db:
-                assert not ports() and not db._caller._done
+                assert not ports() and not db._caller._done.take()
                 write_and_read(times)
                 sys.exit()
         write_and_read(times)
