@@ -126,6 +126,8 @@ struct node_host {
      * The process keeps running, and split.h says when it resumes serving.  If a fenced node
      * is restarted, node_new calls this function again. */
     void (*fenced)(void *arg, const char *raft_addr);
+    /* Called when a fence ends, and by node_new if the node is not fenced.  May be NULL. */
+    void (*unfenced)(void *arg);
     void *arg;
 };
 

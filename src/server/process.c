@@ -53,6 +53,7 @@
 #include <server/supervisor.h>
 #include <server/tls_files.h>
 #include <storage/datadir/data_directory.h>
+#include <storage/datadir/fence_file.h>
 #include <storage/datadir/handover_request.h>
 #include <storage/directory_identity.h>
 #include <storage/lmdb_stores.h>
@@ -455,7 +456,19 @@ static void on_refused(void *arg, const struct refusal *refusal)
 
 static void on_fenced(void *arg, const char *raft_addr)
 {
-    server_advise_on_fence(process_of(arg), raft_addr);
+    struct process *process = process_of(arg);
+    struct error_text why;
+    if (process->directory != NULL && fence_file_write(process->path, raft_addr, &why) != OK)
+        log_warn("the fence is recorded only in the log", "why=\"%s\"", why.text);
+    server_advise_on_fence(process, raft_addr);
+}
+
+static void on_unfenced(void *arg)
+{
+    struct process *process = process_of(arg);
+    struct error_text why;
+    if (process->directory != NULL && fence_file_remove(process->path, &why) != OK)
+        log_warn("holdfast recover will take this node for a fenced one", "why=\"%s\"", why.text);
 }
 
 /* Called when the node learns that it was removed from its cluster.  Begins a graceful shutdown. */
@@ -508,6 +521,7 @@ static int open_node(struct process *process)
     host.refused = on_refused;
     host.removed = on_removed;
     host.fenced = on_fenced;
+    host.unfenced = on_unfenced;
     host.damaged = on_damaged;
     host.is_root = is_root;
     host.unseal = unseal;

@@ -150,12 +150,19 @@ static void begin_fence(struct node *node)
     node_wake(node);
 }
 
+static void report_unfenced(const struct node *node)
+{
+    if (node->host.unfenced != NULL)
+        node->host.unfenced(node->host.arg);
+}
+
 static void end_fence(struct node *node, const char *reason)
 {
     node->modes.fenced = false;
     node->split->counting_from_ms = node_now(node);
     node->split->serving_since_ms = 0;
     log_writer_save_row(node, SUPERSEDED_ROW, "");
+    report_unfenced(node);
     log_info("this node is no longer fenced", "why=\"%s\"", reason);
 }
 
@@ -261,8 +268,10 @@ void split_start(struct node *node)
     char text[META_TEXT_MAX];
     split->counting_from_ms = node_now(node);
     split->newer_last_heard_us = node_now_us(node);
-    if (node->log->ops->meta_get(node->log, SUPERSEDED_ROW, text) != OK || text[0] == '\0')
+    if (node->log->ops->meta_get(node->log, SUPERSEDED_ROW, text) != OK || text[0] == '\0') {
+        report_unfenced(node);
         return;
+    }
     snprintf(split->newer_addr, sizeof split->newer_addr, "%.*s", ADDRESS_MAX, text);
     begin_fence(node);
 }

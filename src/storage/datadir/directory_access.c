@@ -19,6 +19,7 @@
 #include <base/panic.h>
 #include <storage/datadir/create.h>
 #include <storage/datadir/data_directory.h>
+#include <storage/datadir/fence_file.h>
 #include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/snapshot/snapshot_progress.h>
@@ -48,7 +49,8 @@ bool directory_uses_name(const char *name)
                                          CREATING_DIRECTORY,
                                          INCOMING_DIRECTORY,
                                          SPOOL_FILE,
-                                         CHECK_FILE };
+                                         CHECK_FILE,
+                                         FENCE_FILE };
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         if (strcmp(name, names[i]) == 0)
             return true;

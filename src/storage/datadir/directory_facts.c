@@ -5,6 +5,7 @@
 #include <base/error_text.h>
 #include <base/slice.h>
 #include <storage/datadir/directory_scan.h>
+#include <storage/datadir/fence_file.h>
 #include <storage/meta_table.h>
 #include <storage/readonly.h>
 
@@ -92,6 +93,7 @@ void directory_log_facts(const char *path, struct stored_log *out)
     char cluster[sizeof rows.cluster];
     *out = (struct stored_log){ 0 };
     directory_scan_rows(path, READONLY_LOG, on_log_row, &rows);
+    fence_file_read(path, out->fenced_by);
     for (uint32_t i = 0; i < MEMBERS_MAX && !rows.peers[i].ends_list; i++)
         add_address(&out->peers, slice_text(rows.peers[i].text));
     if (sscanf(rows.backup_end, "%16s %" SCNu64 " %" SCNu64, cluster, &end.term, &end.index) == 3 &&

@@ -80,7 +80,7 @@ static void explain(const struct recovery *r)
     if (r->lost > 0)
         printf("%" PRIu64 " later %s LOST.\n", r->lost, r->lost == 1 ? "entry IS" : "entries ARE");
     if (r->log_fault.text[0] != '\0')
-        puts("The damaged log may not show all lost entries, nor that this node was fenced.\n"
+        puts("The damaged log may not show all lost entries.\n"
              "Lost entries may have changed access: AUTHENTICATION MAY BE OFF, and revoked tokens\n"
              "and passwords may work again.  Check that before clients can reach the node.");
     printf("Anything that was acknowledged after entry %" PRIu64 " IS LOST.\n"

@@ -1,7 +1,7 @@
 /* resume.c - `holdfast resume` lets a fenced node take part in its old cluster again.
  *
  * The fence (src/node/identity/split.h) is stored in the row SUPERSEDED_ROW of the node's log, and
- * this command deletes that row. */
+ * in a file (fence_file.h).  This command deletes both. */
 #include <base/config/command_line.h>
 #include <base/err.h>
 #include <base/error_text.h>
@@ -10,6 +10,10 @@
 #include <server/directory/directory_advice.h>
 #include <server/options/options.h>
 #include <storage/datadir/data_directory.h>
+#include <storage/datadir/directory_facts.h>
+#include <storage/datadir/directory_lock.h>
+#include <storage/datadir/directory_scan.h>
+#include <storage/datadir/fence_file.h>
 #include <storage/directory_identity.h>
 #include <storage/lmdb_stores.h>
 #include <storage/log_store.h>
@@ -18,6 +22,7 @@
 #include <tools/tools.h>
 
 #include <stdio.h>
+#include <unistd.h>
 
 static void clear_row(struct log_store *log)
 {
@@ -26,28 +31,42 @@ static void clear_row(struct log_store *log)
     log->ops->submit(log, job);
 }
 
-/* Deletes the row SUPERSEDED_ROW, if there is one.  Also copies the row's content, the newer
- * cluster's address, to `raft_addr` (META_TEXT_MAX bytes). */
-static enum err resume(const struct options *options, const char *path, char *raft_addr,
-                       struct error_text *why)
+static enum err end_fence(const struct options *options, const char *path, struct error_text *why)
 {
     const struct storage_options storage = { .log_map_bytes = options->log_map_bytes };
     struct data_directory *directory = NULL;
     struct identity identity;
     struct log_store *log;
-    enum err err = data_directory_act_as_owner(path, why);
-    if (err == OK)
-        err = data_directory_identity(path, &identity, why);
+    char row[META_TEXT_MAX];
+    enum err err = data_directory_identity(path, &identity, why);
     if (err == OK)
         err = data_directory_open(path, &identity, data_directory_check_due(path), &directory, why);
     if (err == OK)
         err = log_lmdb_open(directory, &storage, &log, why);
     if (err == OK) {
-        if (log->ops->meta_get(log, SUPERSEDED_ROW, raft_addr) == OK)
+        if (log->ops->meta_get(log, SUPERSEDED_ROW, row) == OK)
             clear_row(log);
         log->ops->close(log);
+        err = fence_file_remove(path, why);
     }
     data_directory_close(directory);
+    return err;
+}
+
+/* Ends the fence of a node whose log cannot be opened, so that `holdfast recover` accepts it. */
+static enum err overrule_fence(const char *path, struct error_text *why)
+{
+    struct directory_scan scan;
+    int lock;
+    enum err err = directory_scan(path, &scan, why);
+    if (err == OK)
+        err = directory_scan_versions(path, why);
+    if (err == OK)
+        err = directory_lock(path, &lock, why);
+    if (err != OK)
+        return err;
+    err = fence_file_overrule(path, why);
+    close(lock);
     return err;
 }
 
@@ -55,23 +74,34 @@ static int run(const struct options *options)
 {
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2];
     struct error_text why;
-    char raft_addr[META_TEXT_MAX] = "";
+    struct stored_log stored = { 0 };
     server_data_path(options, path, sizeof path);
-    enum err err = resume(options, path, raft_addr, &why);
+    enum err err = data_directory_act_as_owner(path, &why);
+    if (err == OK) {
+        directory_log_facts(path, &stored);
+        err = end_fence(options, path, &why);
+    }
+    bool is_fenced = stored.fenced_by[0] != '\0';
+    /* A log that has lost its row `format` looks foreign. */
+    bool is_damaged = err == ERR_CORRUPT || err == ERR_FOREIGN;
+    if (is_fenced && is_damaged)
+        err = overrule_fence(path, &why);
     if (err == ERR_NOT_FOUND)
         return usage_error(
             "there is no node in %s; use the --data-dir and --id that it was started with", path);
     if (err != OK)
         return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s",
                             why.text);
-    if (raft_addr[0] == '\0')
+    if (!is_fenced)
         puts("nothing to do: this node is not fenced");
     else
         printf(
             "resumed: this node is no longer fenced.  First stop all nodes of the newer cluster,\n"
-            "including the one at %s.  Then start this node with its previous flags.\n"
+            "including the one at %s.  Then %s.\n"
             "It does not have the writes that the newer cluster has accepted.\n",
-            raft_addr);
+            stored.fenced_by,
+            is_damaged ? "run holdfast recover, because this node is damaged"
+                       : "start this node with its previous flags");
     return EXIT_STATUS_OK;
 }
 

@@ -5,6 +5,7 @@ import contextlib
 import http.server
 import itertools
 import json
+import os
 import threading
 import time
 import unittest
@@ -87,6 +88,7 @@ class LyingPeer(unittest.TestCase):
             for node in others:
                 self.check_serves(node)
                 self.assertIn("no longer fenced", node.log())
+                self.assertNotIn("FENCE", os.listdir(node.data))
 
     def test_a_lone_founder_with_data_only_stops_serving_while_another_cluster_lists_it(self):
         with Cluster(1) as cluster:

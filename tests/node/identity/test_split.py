@@ -8,6 +8,7 @@ import unittest
 from support import advice
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, main, wait_for
 from support.commands import backup, doctor_problems, output_of, run
+from support.disk_faults import flip
 from support.members import Joiner, lead, settle, wait_fenced, wait_members
 from support.witness import wait_redundant
 
@@ -123,14 +124,47 @@ class Split(unittest.TestCase):
             self.assertEqual(refused.returncode, 2)
             self.assertRegex(refused.stderr, f"(?s)this node is fenced.*--join={first.raft_addr}")
 
-            log = os.path.join(second.data, "log", "data.mdb")
-            os.rename(log, log + ".kept")
-            self.assertIn("nor that this node was fenced", run("recover", *alone(second), input="").stdout)
-            os.rename(log + ".kept", log)
-
             first.kill()
             self.assertRegex(advice.paste(advice.quoted(refused.stderr)[-1]).stdout, "^resumed")
             recover(second)
+
+    def test_no_damage_hides_a_fence_from_recover_or_keeps_resume_from_ending_it(self):
+        def overwrite(path, size):
+            with open(path, "r+b") as file:
+                file.write(bytes(size))
+
+        log = os.path.join("log", "data.mdb")
+        damages = {
+            "the log's header": lambda data: overwrite(os.path.join(data, log), 8192),
+            "the fence's row": lambda data: flip(os.path.join(data, log), b"superseded"),
+            "another row": lambda data: flip(os.path.join(data, log), b"incarnation"),
+            "no log file": lambda data: os.remove(os.path.join(data, log)),
+            "no log folder": lambda data: shutil.rmtree(os.path.join(data, "log")),
+            "no fence file": lambda data: os.remove(os.path.join(data, "FENCE")),
+            "both records": lambda data: [overwrite(os.path.join(data, name), 8192) for name in (log, "FENCE")],
+        }
+        with Cluster(2, environment=STABLE_LEADER) as cluster:
+            first, second = settle(cluster)
+            for node in cluster.nodes:
+                node.stop()
+            recover(first)
+            self.expect_fence(second.start())
+            os.remove(os.path.join(second.data, "FENCE"))  # as release 0.2.0 leaves a fenced node
+            self.expect_fence(second.start())
+            first.kill()
+            os.rename(second.data, second.data + ".fenced")
+            for what, damage in damages.items():
+                with self.subTest(what):
+                    shutil.rmtree(second.data, ignore_errors=True)
+                    shutil.copytree(second.data + ".fenced", second.data)
+                    damage(second.data)
+                    refused = run("recover", "--yes", *alone(second))
+                    self.assertEqual(refused.returncode, 2)
+                    self.assertIn("this node is fenced", refused.stderr)
+                    self.assertRegex(advice.paste(advice.quoted(refused.stderr)[-1]).stdout, "^resumed")
+                    recover(second)
+                    self.assertEqual(second.stop(), 0)
+                    self.assertFalse(os.path.exists(os.path.join(second.data, "FENCE")))
 
     def test_the_latest_of_several_recoveries_and_restores_wins(self):
         """The old member meets a node that has only joined, in a cluster that does not descend from its own."""
