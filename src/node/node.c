@@ -23,6 +23,7 @@
 #include <node/health/scrub_schedule.h>
 #include <node/health/serving.h>
 #include <node/identity/digest_check.h>
+#include <node/identity/founding.h>
 #include <node/identity/lost_writes.h>
 #include <node/identity/refusals.h>
 #include <node/identity/split.h>
@@ -318,11 +319,11 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
  * may be older than what clients have already seen.
  *
  * Until the node has applied the jump with which a restored or recovered cluster begins, every read
- * is linearizable. */
+ * is linearizable.  So is every read of a founder that may have lost its data. */
 static enum consistency choose_consistency(const struct node *node, enum consistency requested,
                                            bool catching_up)
 {
-    if (node_awaits_revision_jump(node))
+    if (node_awaits_revision_jump(node) || node->modes.listening)
         return CONSISTENCY_LINEARIZABLE;
     bool may_read_locally = requested == CONSISTENCY_SERIALIZABLE ||
                             (requested == CONSISTENCY_AVAILABLE && node->leader == 0);
@@ -626,6 +627,7 @@ static const struct node_task TASKS[] = {
 
     /* Measure the latencies before Raft runs, because Raft derives its timeouts from them. */
     { .start = latency_start, .run = latency_run, .runs_on_witness = true },
+    { .start = founding_start, .run = founding_run, .deadline = founding_deadline },
     /* Run Raft.  All later tasks see the resulting role and commit index. */
     { .run = core_run, .deadline = core_deadline, .runs_on_witness = true },
 

@@ -49,6 +49,9 @@ struct node_config {
     /* True if this node founds a new cluster together with `members`, and false if it joins an
      * existing cluster. */
     bool bootstraps;
+    /* How long a founder of an empty cluster waits for calls from an earlier cluster
+     * (identity/founding.h), or 0 if there can be none. */
+    uint32_t founder_listens_ms;
     uint32_t election_min_ms, election_max_ms, heartbeat_ms;
     uint32_t batch_entries; /* The most entries in one append message. */
     /* The node counts as degraded once its disk, network or clock has performed badly for this

@@ -52,7 +52,7 @@ enum {
      * queue. */
     UNWRITTEN_MAX = 1024 * 1024,
     BACKOFF_MIN_MS = 50, /* The first delay before a reconnect.  Each further failure doubles it. */
-    BACKOFF_MAX_MS = 1000,
+    BACKOFF_MAX_MS = 1000, /* founder_listens_ms in first_start.c relies on this limit. */
     /* During a rotation of the TLS keys, a peer may lack this node's preferred key, and the link
      * then uses a fallback key.  Such a link reconnects after this many ping intervals, to try the
      * preferred key again. */

@@ -77,7 +77,7 @@
 
 enum {
     /* The timeout leaves time for one retry, because the kernel resends a lost SYN after one
-     * second. */
+     * second.  founder_listens_ms in first_start.c relies on this value. */
     PEER_CONNECT_TIMEOUT_MS = 2000,
     /* A connection to a peer is given up after this long without any progress. */
     PEER_ANSWER_TIMEOUT_MS = 5000,

@@ -163,6 +163,7 @@ static bool run(struct demo *demo, const struct demo_flags *flags, const sigset_
     if (!demo_open(demo, flags->dir, (unsigned)flags->nodes))
         return false;
     demo->nodes[demo->n_nodes - 1].witness = flags->witness;
+    setenv("HOLDFAST_TEST_ADDRESSES_ARE_NEW", "1", 1); /* The founders need not listen first. */
     if (flags->tour)
         return start(demo, &leader) && demo_tour(demo);
     /* Give the nodes a long election timeout, unless the user has set HOLDFAST_ELECTION_TIMEOUT.

@@ -11,6 +11,7 @@
 
 #include <base/error_text.h>
 #include <base/log.h>
+#include <node/identity/founding.h>
 #include <node/identity/refusals.h>
 #include <node/identity/split.h>
 #include <node/shared/configs.h>
@@ -99,18 +100,24 @@ static struct peer *add_unknown_peer(struct node *node, const struct envelope *e
     return peer;
 }
 
+/* Call for a sender that expects another node at this address.  If this node is founding a cluster,
+ * or has founded one alone, it may be that node, after the loss of its disk.  So greet the sender,
+ * whose refusal will say whether its cluster still lists this node. */
+static void ask_if_still_listed(struct node *node, const struct envelope *envelope)
+{
+    if (!refusals_is_lone_founder(node) && !node->modes.listening)
+        return;
+    if (peers_find(node, envelope->from) != NULL)
+        peers_greet(node, envelope->from);
+    else
+        add_unknown_peer(node, envelope);
+}
+
 static void refuse_cluster(struct node *node, const struct envelope *envelope,
                            struct refusal *refusal)
 {
     const struct identity *own = &node->config.identity;
-    /* If this node has founded a cluster alone, that may be an accident: it may be a member of the
-     * sender's cluster that has lost its disk.  To find out, both branches greet the sender with an
-     * empty message.  The sender will refuse it, and the refusal says whether the
-     * sender's cluster still lists this node. */
-    if (refusals_is_lone_founder(node) && peers_find(node, envelope->from) != NULL)
-        peers_greet(node, envelope->from);
-    else if (refusals_is_lone_founder(node))
-        add_unknown_peer(node, envelope);
+    ask_if_still_listed(node, envelope);
     /* The sender is in another cluster now, but it may be one of our members, restarted with a new
      * data directory.  Answer STILL_LISTED if either sign of that is present:
      *   - The sender has a member's id, but not that member's recorded data directory.
@@ -239,6 +246,7 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope,
                             struct refusal *refusal)
 {
     const struct identity *own = &node->config.identity;
+    founding_on_message(node, envelope);
     if (envelope->cluster != own->cluster) {
         refuse_cluster(node, envelope, refusal);
         split_refuse(node, envelope, refusal);
@@ -250,6 +258,7 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope,
     if (refuse_removed(node, envelope, refusal))
         return VERDICT_REFUSED;
     if (envelope->to != own->id) {
+        ask_if_still_listed(node, envelope);
         refusal_set(refusal, REFUSED_OTHER, "this is node %s (%016" PRIx64 "), not %016" PRIx64,
                     own->name, own->id, envelope->to);
         return is_predecessor(node, envelope->to) ? VERDICT_RETRY_LATER : VERDICT_REFUSED;

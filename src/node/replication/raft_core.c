@@ -343,7 +343,7 @@ bool core_progress(const struct node *node, raft_id id, struct raft_progress *ou
 
 uint64_t core_deadline(const struct node *node)
 {
-    return node->core->update.deadline;
+    return node->modes.listening ? UINT64_MAX : node->core->update.deadline;
 }
 
 static void handle(struct node *node, struct raft_event event)
@@ -369,7 +369,7 @@ static void report_silent_peers(struct node *node)
 void core_run(struct node *node)
 {
     struct raft_msg loopback;
-    if (node_now(node) >= node->core->update.deadline)
+    if (node_now(node) >= core_deadline(node))
         handle(node, (struct raft_event){ .type = RAFT_TICK });
     while (outbox_take_loopback(node, &loopback))
         handle(node, (struct raft_event){ .type = RAFT_RECV, .recv.msg = &loopback });

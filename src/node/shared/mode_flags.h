@@ -69,6 +69,15 @@ struct mode_flags {
      * founded a second cluster.  The node serves no clients while this flag is set.  Set by
      * identity/refusals.c. */
     bool disputed;
+    /* This node would found an empty cluster, but first waits for calls from an earlier one.  Its
+     * election timer does not run.  Set by identity/founding.c. */
+    bool listening;
+    /* Some voter refuses this process, because it is connected to another process of this member.
+     * Set by identity/refusals.c. */
+    bool duplicated;
+    /* A leader with a majority has recently shown that it has another history than this node.  Set
+     * by identity/lost_writes.c. */
+    bool contradicted;
 };
 
 #endif

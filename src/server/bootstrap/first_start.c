@@ -13,6 +13,7 @@
 #include <base/config/values.h>
 #include <base/limits.h>
 #include <base/log.h>
+#include <base/os/address.h>
 #include <base/os/memory_limit.h>
 #include <base/os/random.h>
 #include <base/panic.h>
@@ -79,6 +80,22 @@ void server_live_settings(const struct options *options, struct node_config *con
     config->history_age_ms = options->history_age_ms;
 }
 
+/* Returns how long the members of an earlier cluster may take to call this node, even if they run
+ * an older release.  They dial again a second after each failure (outbound_link.c).  If this
+ * machine was down, an attempt may also have sent its last SYN a second before its timeout
+ * (process.c).
+ *
+ * The variable is for the tests and the demo, whose addresses are new each time. */
+static uint32_t founder_listens_ms(const struct options *options)
+{
+    enum { REDIAL_MS = 1000, LOST_SYN_MS = 1000, HANDSHAKE_MS = 500 };
+    const char *is_new = getenv("HOLDFAST_TEST_ADDRESSES_ARE_NEW");
+    if (is_new != NULL && is_new[0] != '\0')
+        return 0;
+    bool is_local = address_is_loopback(options->raft_addr, false);
+    return REDIAL_MS + (is_local ? 0 : LOST_SYN_MS) + HANDSHAKE_MS;
+}
+
 static void take_settings(struct process *process)
 {
     const struct options *options = &process->options;
@@ -91,6 +108,7 @@ static void take_settings(struct process *process)
     config->log_keep_bytes = LOG_KEEP_BYTES_MAX;
     config->protections = protections_required(options);
     server_live_settings(options, config);
+    config->founder_listens_ms = founder_listens_ms(options);
     config->pre_vote = true;
     config->check_quorum = true;
     random_bytes(&config->seed, sizeof config->seed);

@@ -8,8 +8,8 @@ import subprocess
 import unittest
 
 from support import peer_protocol
-from support.cluster import HANG_S, PROGRAM, Cluster, Connection, Node, ask, main, wait_for
-from support.members import lead, settle
+from support.cluster import FOUNDERS_LISTEN, HANG_S, PROGRAM, Cluster, Connection, Node, ask, main, wait_for
+from support.members import lead, settle, wait_members
 
 
 class JoinedNode(Node):
@@ -137,6 +137,25 @@ class LostDisk(unittest.TestCase):
         for restored in (False, True):  # then the two clusters have different ids
             with self.subTest(restored=restored):
                 self.wipe_founder(restored)
+
+    def test_a_wiped_founder_waits_for_a_call_and_serves_nothing(self):
+        """The second time, the members call it by the id that it got when it rejoined."""
+        with Cluster(1, environment=FOUNDERS_LISTEN) as cluster:
+            first = cluster.nodes[0]
+            flags = first.flags()
+            wait_for("it answers", first.status)
+            self.assertEqual(first.put("a", b"1", "?timeout=30s").status, 200, "an early request waits")
+            self.assertIn("waiting before founding a new cluster", first.log())
+            for name in "node2", "node3":
+                cluster.nodes.append(JoinedNode(cluster, name, cluster.ports.take(), cluster.ports.take()).start())
+            for _ in range(2):
+                wait_members(cluster, [node.name for node in cluster.nodes])
+                settle(cluster)
+                earlier = len(first.log())
+                self.wipe_and_restart(first, flags)
+                self.assertNotIn("starting an election", first.log()[earlier:])
+                rejoin(first)
+                wait_for("it is a voter again", first.votes)
 
     def wipe_founder(self, restored):
         with Cluster(1) as cluster:
