@@ -635,6 +635,7 @@ static const struct node_task TASKS[] = {
      * tasks that answer requests. */
     { .start = split_start, .run = split_run, .runs_on_witness = true },
     { .run = refusals_run },
+    { .run = lost_run, .runs_on_witness = true },
     { .run = end_refused_requests, .runs_on_witness = true },
     { .run = survivors_run, .runs_on_witness = true },
     { .start = leadership_start, .run = leadership_run },

@@ -472,8 +472,8 @@ enum {
     /* The configuration in use has changed.  raft_members() returns the new one. */
     RAFT_NEW_MEMBERS = 1 << 7,
     /* The leader's message contradicts an entry that is committed on this server, so either the
-     * leader or this server has lost data.  The message was ignored, and `contradiction` has the
-     * details. */
+     * leader or this server has lost data.  The message was ignored, except for its term if a
+     * majority follows that leader.  `contradiction` has the details. */
     RAFT_CONTRADICTED = 1 << 9,
     /* Store the index and term from raft_last_position() on disk.  Only a witness gets this
      * action. */

@@ -135,6 +135,14 @@ static bool is_non_member_reply(const struct raft *r, const struct raft_msg *msg
     return !is_reply_needed;
 }
 
+/* Returns true if `msg` shows that a majority follows a second leader of this term.  Some member
+ * has then voted twice, for example because it was cloned. */
+static bool is_from_rival(const struct raft *r, const struct raft_msg *msg)
+{
+    return msg->type == RAFT_HEARTBEAT && msg->term == r->term && r->leader != 0 &&
+           r->leader != msg->from && msg->heartbeat.commit_term == msg->term;
+}
+
 /* Returns false if no correct peer can send `msg` to this server in its current state. */
 static bool is_possible(const struct raft *r, const struct raft_msg *msg)
 {
@@ -148,7 +156,7 @@ static bool is_possible(const struct raft *r, const struct raft_msg *msg)
     /* Reject a message from a second leader of this term.  A term has at most one leader (Election
      * Safety, Figure 3 of the paper). */
     if (is_leader_message(msg) && this_term && r->leader != 0 && r->leader != msg->from)
-        return false;
+        return is_from_rival(r, msg);
     if (msg->type == RAFT_APPEND_REPLY && this_term && r->role == RAFT_LEADER)
         return append_reply_is_possible(r, msg);
     if (msg->type == RAFT_HEARTBEAT_REPLY && this_term && r->role == RAFT_LEADER)
@@ -173,17 +181,25 @@ static void refuse_stale(struct raft *r, const struct raft_msg *msg)
 /* Returns true, and reports RAFT_CONTRADICTED, if a leader's message conflicts with an entry that
  * is committed on this server.  Raft rules that out (Leader Completeness, paper §5.4.3).  So either
  * a majority has lost the entry from its disks, or this server's entry was never really
- * committed. */
+ * committed.  A rival's entries conflict too, although their terms agree with ours.
+ *
+ * If a majority follows the sender, this server leaves its term (Figure 2, Rules for Servers), so
+ * that its own leader cannot go on with the other history. */
 static bool contradicts(struct raft *r, const struct raft_msg *msg,
                         const struct raft_entry *entries)
 {
     raft_index at = msg->term >= r->term ? find_contradiction(r, msg, entries) : 0;
-    if (at == 0)
+    bool is_rival = is_from_rival(r, msg);
+    if (at == 0 && !is_rival)
         return false;
     r->update->what |= RAFT_CONTRADICTED;
     r->update->contradiction.leader = msg->from;
-    r->update->contradiction.index = at;
+    r->update->contradiction.index = at != 0 ? at : r->commit;
     r->update->contradiction.committed = msg->type != RAFT_APPEND || at <= msg->append.commit;
+    if (is_rival && r->term < RAFT_NUMBER_MAX)
+        become_follower(r, r->term + 1, 0);
+    else if (r->update->contradiction.committed && msg->term > r->term)
+        adopt_higher_term(r, msg, 0);
     return true;
 }
 

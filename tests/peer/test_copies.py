@@ -1,14 +1,18 @@
 #!/usr/bin/env python3
 """A second process starts on a copy of a member's data directory, as on a cloned machine.  The members refuse
-it while they are connected to the first one, and it soon gives up."""
+it while they are connected to the first one, and it soon gives up.  If a partition has let it in, one of the
+two histories stops when the partition heals."""
 
+import json
 import os
 import shutil
+import types
 import unittest
 
 from support.cluster import PATIENT, Cluster, Node, ask, main, wait_for
-from support.disk_faults import block
+from support.disk_faults import Faults, block
 from support.members import lead, settle
+from support.slow_link import SlowLink
 
 
 class Copies(unittest.TestCase):
@@ -22,7 +26,8 @@ class Copies(unittest.TestCase):
         copy.log_path = folder + ".log"
         others = ",".join(node.raft_addr for node in cluster.nodes if node is not original)
 
-        def start():
+        def start(environment=cluster.environment):
+            copy.environment = lambda: environment
             copy.start(f"--data-dir={folder}", f"--raft-listen=127.0.0.1:{port}", "--peers=", f"--join={others}")
             self.addCleanup(copy.kill)
             return copy
@@ -87,6 +92,53 @@ class Copies(unittest.TestCase):
             self.expect_refusal(original, lambda: self.check_writes([copy]))
             other.kill()
             self.check_serves(leader)
+
+    def partition(self, cluster):
+        """Returns two sides of the form (member, process of the cloned member), and a function that joins them."""
+        first, original, second = settle(cluster)
+        for node in cluster.nodes:
+            self.assertEqual(node.stop(), 0)
+        start_copy = self.copy_of(original, keeps_address=True)
+        gates = {node: cluster.ports.take() for node in cluster.nodes}
+
+        def cut_off_from(*nodes):
+            faults = Faults(os.path.join(cluster.directory, "faults", nodes[0].name))
+            self.addCleanup(faults.close)
+            return {**cluster.environment, **faults.environment({node.raft_port: gates[node] for node in nodes})}
+
+        def heal():
+            for node, port in gates.items():
+                relay = SlowLink(types.SimpleNamespace(cluster=cluster, raft_port=port))
+                relay.target = ("127.0.0.1", node.raft_port)
+                self.addCleanup(relay.close)
+
+        near, far = cut_off_from(second), cut_off_from(first, original)
+        first.environment = original.environment = lambda: near
+        second.environment = lambda: far
+        return [(first.start(), original.start()), (second.start(), start_copy(far))], heal
+
+    def test_one_side_stops_when_a_partition_with_a_clone_heals(self):
+        def leads(node):
+            if (node.status() or {}).get("leader"):
+                node.request("POST", "/cluster/leader", json.dumps({"to": node.name}))
+            return (node.status() or {}).get("state") == "leader"
+
+        def has_stopped(side):
+            has_alarm = {"state_undecided", "state_differs"} & set(side[0].status()["alarms"])
+            return has_alarm and all(node.put("late", b"", "?timeout=1s").status != 200 for node in side)
+
+        def has_won(side, loser):
+            return has_stopped(loser) and side[0].put("late", b"").status == 200
+
+        for leader in 0, 1:  # if the cloned member leads on both sides, no Raft message crosses
+            with self.subTest(cloned_member_leads=bool(leader)), Cluster(3) as cluster:
+                sides, heal = self.partition(cluster)
+                for number, side in enumerate(sides):
+                    wait_for("both answer", lambda: all(node.status() for node in side))
+                    self.assertEqual(ask(side[leader], "PUT", f"/kv/side{number}", {"value": "1"}).status, 200)
+                    wait_for("the chosen node leads", lambda: leads(side[leader]))
+                heal()
+                wait_for("only one side serves", lambda: has_won(*sides) or has_won(*reversed(sides)))
 
 
 if __name__ == "__main__":

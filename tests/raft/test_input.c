@@ -48,14 +48,42 @@ static void must_refuse(struct raft_msg msg, struct terms entries)
     must_change_nothing(msg, entries, RAFT_INVALID, 0);
 }
 
-/* One of the two has lost what was committed: the core reports it. */
+/* One of the two has lost what was committed: the core reports it.  If a majority follows a new
+ * leader, the server leaves its term and its leader, and is then set up anew. */
 static void must_contradict(struct raft_msg msg, struct terms entries, raft_index index,
                             bool committed)
 {
-    must_change_nothing(msg, entries, RAFT_OK, RAFT_CONTRADICTED);
+    bool leaves_term = committed && (msg.term > 4 || msg.from != 2);
+    if (leaves_term) {
+        ck_assert_int_eq(fixture_recv(&f, msg, entries), RAFT_OK);
+        ck_assert_uint_eq(f.u.what, RAFT_CONTRADICTED | RAFT_SAVE_VOTE | RAFT_NEW_ROLE);
+        ck_assert_uint_eq(f.u.term, 5);
+        ck_assert_uint_eq(f.u.leader, 0);
+        ck_assert_uint_eq(f.u.n_msgs, 0);
+        ck_assert_uint_eq(f.u.commit, 2);
+        ck_assert_uint_eq(raft_last_index(f.raft), 3);
+    } else {
+        must_change_nothing(msg, entries, RAFT_OK, RAFT_CONTRADICTED);
+    }
     ck_assert_uint_eq(f.u.contradiction.leader, msg.from);
     ck_assert_uint_eq(f.u.contradiction.index, index);
     ck_assert_int_eq(f.u.contradiction.committed, committed);
+    if (leaves_term) {
+        fixture_fini(&f);
+        setup();
+    }
+}
+
+TEST(a_second_leader_of_the_term_is_a_contradiction_if_it_has_committed_an_entry)
+{
+    setup();
+    struct raft_msg heartbeat = { .type = RAFT_HEARTBEAT, .from = 3, .term = 4 };
+    heartbeat.heartbeat.commit = heartbeat.heartbeat.commit_term = 2;
+    must_refuse(heartbeat, NO_TERMS);
+    heartbeat.heartbeat.commit = 3;
+    heartbeat.heartbeat.commit_term = 4;
+    must_contradict(heartbeat, NO_TERMS, 2, true);
+    fixture_fini(&f);
 }
 
 TEST(misaddressed_messages_are_refused)
@@ -135,9 +163,6 @@ TEST(invalid_votes_and_heartbeats_are_refused)
     heartbeat.heartbeat.commit = 3;
     must_refuse(heartbeat, NO_TERMS);
     heartbeat.heartbeat.commit_term = 5;
-    must_refuse(heartbeat, NO_TERMS);
-    heartbeat.heartbeat.commit_term = 4;
-    heartbeat.from = 3;
     must_refuse(heartbeat, NO_TERMS);
     struct raft_msg now = { .type = RAFT_TIMEOUT_NOW, .from = 3, .term = 4 };
     must_refuse(now, NO_TERMS);

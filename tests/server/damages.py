@@ -148,7 +148,9 @@ class Copies(unittest.TestCase):
             done = run("restore", self.backup, *self.node.flags(), "--peers=")
         self.assertEqual(done.returncode, 0, done.stderr)
         if damage.keys not in (None, ALL):
-            self.assertRegex(done.stdout, r"\d+ later entries ARE LOST.\n.*all lost entries.\n.*AUTHENTICATION MAY BE OFF")
+            self.assertRegex(
+                done.stdout, r"\d+ later entries ARE LOST.\n.*all lost entries.\n.*AUTHENTICATION MAY BE OFF"
+            )
         self.assertTrue(damage.keys == ALL or logs <= self.files(), "a log with unused entries is kept")
         self.assertTrue(not damage.heals or states <= self.files(), "a damaged state is kept")
         self.assertNotRegex(run("doctor", f"--data-dir={self.node.data}").stdout, "problem +(?!disk)\\w+:")

@@ -66,6 +66,7 @@ static const struct {
                          .worst_successor = HEALTH_OK,
                          .needs_stable_health = true,
                          .needs_majority_links = true },
+    [YIELD_DUPLICATED] = { .name = "duplicated", .worst_successor = HEALTH_FULL },
 };
 
 /* The pause between two attempts to give up the leadership.  The pause begins at `since_ms`, the
@@ -285,6 +286,8 @@ void leadership_run(struct node *node)
     } else if (node->modes.space_stalled) {
         /* This node is too full even to apply deletes, so another member should lead. */
         leadership_yield(node, (struct yield){ .reason = YIELD_SPACE });
+    } else if (node->modes.duplicated) {
+        leadership_yield(node, (struct yield){ .reason = YIELD_DUPLICATED });
     } else if (node->modes.rewriting && flush_limit_work(node, 1) == 0) {
         /* The buffer of applied changes is full, and it cannot be flushed while the state is being
          * defragmented. */

@@ -18,6 +18,7 @@ enum yield_reason {
     YIELD_SPACE,
     YIELD_DEFRAGMENTING,
     YIELD_DEGRADED,
+    YIELD_DUPLICATED,
 };
 
 struct yield {

@@ -33,6 +33,9 @@ enum health health_own(const struct node *node)
         return HEALTH_FULL;
     if (node->modes.rewriting)
         return HEALTH_DEFRAGMENTING;
+    /* Otherwise its --leader-priority could bring back the leadership that it has handed over. */
+    if (node->modes.duplicated)
+        return HEALTH_SLOW;
     return node->symptoms != 0 || node->degraded != 0 ? HEALTH_SLOW : node->best_reportable_health;
 }
 

@@ -13,6 +13,7 @@
 #include <node/identity/digest_check.h>
 #include <node/log/log_writer.h>
 #include <node/shared/peers.h>
+#include <node/shared/timeouts.h>
 #include <peer/refusal.h>
 #include <storage/meta_table.h>
 
@@ -39,6 +40,27 @@ void lost_load(struct node *node)
         stop(node, text);
 }
 
+/* Call when a majority follows a leader in a history that differs from this node's at `index`.
+ *
+ * If a member was cloned, this node's history can have a majority too, whose digests would clear
+ * the alarm.  So this node stays out of that majority: it neither votes nor leads.  That lasts
+ * while the contradictions are repeated, and for longer than their side needs to replace its
+ * leader. */
+static void stand_aside(struct node *node, raft_index index)
+{
+    if (!node_is_witness(node))
+        digest_contradicted(node, index);
+    node->modes.contradicted = true;
+    node->contradicted_until_ms = node_now(node) + node_fault_grace_ms(node);
+    node_wake(node);
+}
+
+void lost_run(struct node *node)
+{
+    if (node->now_ms >= node->contradicted_until_ms)
+        node->modes.contradicted = false;
+}
+
 /* Handles a leader whose log contradicts an entry that is committed on this node.  A leader's log
  * has every entry that was committed before its election (§5.4.3), so one of the two nodes must
  * have lost acknowledged entries.  For example, a majority may have restarted with old copies of
@@ -60,7 +82,7 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update)
             "leader=%s index=%" PRIu64 " committed_there=%s", leader->raft_addr, index,
             update->contradiction.committed ? "yes" : "no");
     if (update->contradiction.committed)
-        digest_contradicted(node, index);
+        stand_aside(node, index);
 }
 
 static bool has_acknowledged_entries(const struct node *node, const struct raft_msg *heartbeat)

@@ -207,9 +207,19 @@ enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const stru
     return REFUSAL_DISPUTES;
 }
 
+static bool is_duplicated(const struct node *node)
+{
+    for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
+        if (peer->duplicate_ms != 0 && node->now_ms < peer->duplicate_ms + REFUSAL_VALID_MS &&
+            counts_as_voter(node, peer))
+            return true;
+    return false;
+}
+
 void refusals_run(struct node *node)
 {
     bool is_refused = false;
+    node->modes.duplicated = is_duplicated(node);
     if (!node->modes.disputed)
         return;
     for (struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++) {

@@ -16,7 +16,11 @@
  * A must not stop on B's word alone, but must not keep serving a second cluster either.
  *
  * A disputed node contacts the refusing peer every second.  It serves again once the refusals end,
- * for example because the operator has shut down B. */
+ * for example because the operator has shut down B.
+ *
+ * A process that any voter refuses as a duplicate is *duplicated*, and hands over the leadership.
+ * If it led one side of a former partition, and its clone the other, no Raft message would cross
+ * between the sides.  Any other leader reaches them both (lost_writes.c). */
 #ifndef NODE_IDENTITY_REFUSALS_H
 #define NODE_IDENTITY_REFUSALS_H
 
@@ -41,7 +45,8 @@ enum refusal_outcome refusals_evaluate(struct node *node, raft_id by,
 enum removal refusals_removal(const struct node *node);
 /* Fills `refusal` for a member that was removed. */
 void refusals_of_removal(const struct node *node, enum removal cause, struct refusal *refusal);
-/* Ends `modes.disputed` when its cause has gone.  Call at least once a second.
+/* Updates `modes.duplicated`, and ends `modes.disputed` when its cause has gone.  Call at least
+ * once a second.
  *
  * This function keeps sending empty messages to the refusing peers, and clears the mode once no
  * refusal has arrived for REFUSAL_VALID_MS. */

@@ -137,10 +137,11 @@ static inline bool modes_can_announce(const struct node *node)
 
 /* Returns true if the node takes part in elections, as a voter or as a candidate.  A node stays out
  * if it has found a newer cluster that may have replaced its own (`abstains`).  A node whose state
- * was damaged or discarded (`stateless`) stays out because it does not know the voters. */
+ * was damaged or discarded (`stateless`) stays out because it does not know the voters.  A
+ * `contradicted` node must not help to revive its history beside the leader's. */
 static inline bool modes_can_vote(const struct node *node)
 {
-    return !node->modes.abstains && !node->modes.stateless;
+    return !node->modes.abstains && !node->modes.stateless && !node->modes.contradicted;
 }
 
 /* Returns true if the node's data and disk allow it to campaign, or to remain the leader.  A leader
@@ -151,7 +152,7 @@ static inline bool modes_is_fit_to_lead(const struct node *node)
 {
     /* The leader decides from its own data which leases have expired.  If this node's data differs
      * from the majority's, it might end a lease that is still valid. */
-    if (statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED)
+    if (statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED || node->modes.contradicted)
         return false;
     /* Until the snapshot has replaced the state, the node does not know which steps of the clock
      * its log begins with (cluster_clock.c).  It could not apply its entries anyway. */

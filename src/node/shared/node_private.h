@@ -101,13 +101,8 @@ struct node {
 
     raft_index leader_commit; /* The commit index that the leader has last reported. */
     bool has_lost_writes;     /* The leader knows of more than this node has (lost_writes.h). */
-    /* While `modes.contradicted` is set: the leader with the other history, and the mode's end. */
-    struct {
-        raft_id leader;
-        raft_term term;
-        uint64_t until_ms;
-    } contradiction;
-    uint64_t listen_until_ms; /* When `modes.listening` ends. */
+    uint64_t contradicted_until_ms; /* When `modes.contradicted` ends. */
+    uint64_t listen_until_ms;       /* When `modes.listening` ends. */
     /* When the leader last reported its commit index, or 0 if it never has. */
     uint64_t leader_contact_ms;
     uint64_t leader_lost_ms; /* The time at which `leader` last became 0, or 0 if it never did. */
