@@ -100,7 +100,7 @@ TEST(the_cleanup_command_is_safe_to_paste)
     free(text);
     text = cleanup_hint("a \0'%", 5, true);
     ck_assert_str_eq(text, "keys may be left under \"a \\x00'%\"; to delete everything under it: "
-                           "holdfast delete --percent --prefix=a%20%00%27%25\n");
+                           "holdfast delete --percent --prefix='a%20%00'\\''%25'\n");
     free(text);
     char longest[HOLDFAST_KEY_MAX - BENCH_KEY_DIGITS];
     memset(longest, 1, sizeof longest);
