@@ -118,7 +118,6 @@ static int report_unasked(const struct holdfast_result *info, const struct visit
                           cJSON *nodes)
 {
     int status = COMMAND_OK;
-    static const char why[] = "it has announced no address that this machine can use";
     if (info->error != HOLDFAST_OK)
         return command_fail(
             COMMAND_NO_CLUSTER,
@@ -130,8 +129,11 @@ static int report_unasked(const struct holdfast_result *info, const struct visit
         if (visits_find(visits, info, member) != NULL ||
             visits_at(visits, member->http_addr) != NULL)
             continue;
+        const char *why = member->http_addr[0] == '\0' ? "it has not joined the cluster yet"
+                                                       : "it advertises a loopback address";
         record_failure(nodes, member->raft_addr, why);
-        status = command_fail(COMMAND_NO_CLUSTER, "skipped, because %s; send it SIGHUP", why);
+        status = command_fail(COMMAND_NO_CLUSTER, "skipped, because %s; if it runs, send it SIGHUP",
+                              why);
     }
     return status;
 }
