@@ -105,7 +105,7 @@ TEST(the_cleanup_command_is_safe_to_paste)
     char longest[HOLDFAST_KEY_MAX - BENCH_KEY_DIGITS];
     memset(longest, 1, sizeof longest);
     text = cleanup_hint(longest, sizeof longest, true);
-    ck_assert_ptr_nonnull(strstr(text, "%01%01%01\n"));
+    ck_assert_ptr_nonnull(strstr(text, "%01%01%01'\n"));
     free(text);
 }
 
