@@ -71,7 +71,10 @@ REST = {
     "deleteKey": [lambda f: repeatable({"path": {"key": f.key()}})],
     "listKeys": [lambda f: {"query": {"prefix": f.key()}}, lambda f: {"query": {"key": f.key()}}, second_page],
     "putKeyByQuery": [lambda f: repeatable({"query": {"key": fresh()}, "body": JSON_VALUE})],
-    "deleteKeys": [lambda f: repeatable({"query": {"key": f.key()}}), lambda f: for_all_keys({"query": {"prefix": f.key()}})],
+    "deleteKeys": [
+        lambda f: repeatable({"query": {"key": f.key()}}),
+        lambda f: for_all_keys({"query": {"prefix": f.key()}}),
+    ],
     "touch": [lambda f: repeatable({"query": {"key": f.key(query="?ttl=10m"), "ttl": "10m"}})],
     "batch": [
         lambda f: repeatable(body(operations=[SET])),
