@@ -99,7 +99,7 @@ class OneNode(SharedCluster):
 
     def setUp(self):
         self.node = self.cluster.nodes[0]
-        self.node.request("DELETE", "/kv?prefix=")
+        self.node.request("DELETE", "/kv?prefix=", headers={"Holdfast-All-Keys": "true"})
         self.relay = self.enterContext(Relay(self.node))
 
     def add_job(self, value="job"):
