@@ -196,7 +196,10 @@ class Auth(unittest.TestCase):
             )
         node.stop()
         node.start(
-            f"--tls-cert={folder}/node.crt", f"--tls-key={folder}/node.key", f"--tls-client-ca={folder}/ca.crt", "--auth"
+            f"--tls-cert={folder}/node.crt",
+            f"--tls-key={folder}/node.key",
+            f"--tls-client-ca={folder}/ca.crt",
+            "--auth",
         )
 
         def ask(name, method, token=None):

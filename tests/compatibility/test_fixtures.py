@@ -19,7 +19,7 @@ import unittest
 from support import disk_faults, ram_disk
 from support.auth import ROOT, root_file
 from support.cluster import PATIENT, TOP, Cluster, ask, main
-from support.commands import backup, output_of, restore
+from support.commands import backup, failed_start, output_of, restore
 from support.follower import exported
 
 ARCHIVES = sorted(pathlib.Path(__file__).parent.glob("*.tar.xz"))
@@ -69,6 +69,15 @@ class Fixtures(unittest.TestCase):
 
     def setUp(self):
         self.assertTrue(RELEASES, "there is no fixture")
+
+    def test_a_directory_that_required_authentication_does_not_start_without_it(self):
+        for archive in RELEASES:
+            with self.subTest(archive.name), unpacked(archive) as (cluster, contents):
+                expected, node = contents["data"], cluster.nodes[0]
+                flags = *node.flags(), f"--raft-addr={expected['raft_addr']}", f"--raft-listen={node.raft_addr}"
+                for check in ["--check"], []:
+                    status, said = failed_start(*flags, "--insecure", *check)
+                    self.assertEqual((status, "start the node with --auth" in said), (2, True), said)
 
     def check_identities(self, node, expected):
         self.assertEqual(

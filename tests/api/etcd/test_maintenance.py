@@ -15,7 +15,7 @@ from support import ram_disk
 from support.auth import ROOT, root_file
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
 from support.commands import Program, restore
-from support.etcd_auth import DENIED, OK, add_user, by_grpc, login
+from support.etcd_auth import OK, add_user, by_grpc, login
 from support.etcd_programs import Etcdctl, single_node
 from support.grpc_client import COMPACT, PUT, Channel, Method, Status
 
@@ -94,7 +94,9 @@ class Maintenance(unittest.TestCase):
         tokens = dict.fromkeys(LOCAL_CALLS, token) | dict.fromkeys(("Hash", "HashKV", "Snapshot"), token and ROOT)
         with concurrent.futures.ThreadPoolExecutor(len(LOCAL_CALLS)) as pool:
             for _ in range(2):
-                statuses = pool.map(lambda name: by_grpc(survivor, name, tokens[name], LOCAL_CALLS[name])[0], LOCAL_CALLS)
+                statuses = pool.map(
+                    lambda name: by_grpc(survivor, name, tokens[name], LOCAL_CALLS[name])[0], LOCAL_CALLS
+                )
                 self.assertEqual(dict(zip(LOCAL_CALLS, statuses)), dict.fromkeys(LOCAL_CALLS, OK))
         self.assertIsNone(survivor.status()["leader"])
 
