@@ -190,6 +190,7 @@ MUST_CHECK enum err statemachine_changes(struct statemachine *sm, const struct c
 struct history_query {
     struct slice key;    /* The key whose history is wanted.  If it is empty, `prefix` applies. */
     struct slice prefix; /* If `key` is empty, the history covers all keys with this prefix. */
+    struct slice start, end; /* They narrow `prefix`, as in a list_query.  Empty means no bound. */
     /* If not empty, the history covers only those keys under `prefix` that match this pattern.  The
      * pattern must be valid (pattern.h). */
     struct slice match;

@@ -63,9 +63,12 @@ enum {
 
 static uint64_t history_digest(const struct call *call)
 {
-    const struct list_query query = { .prefix = call->parameters.prefix,
-                                      .start = call->parameters.key,
-                                      .match = call->parameters.match };
+    const struct parameters *parameters = &call->parameters;
+    const struct list_query query = { .prefix = parameters->prefix,
+                                      .start = parameters->key.size > 0 ? parameters->key
+                                                                        : parameters->start,
+                                      .end = parameters->end,
+                                      .match = parameters->match };
     return cursor_digest(~call->worker->api->identity.cluster, &query);
 }
 
@@ -124,9 +127,12 @@ void past_history(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
     bool has_key = (parameters->given & PARAM_KEY) != 0;
-    bool has_range = (parameters->given & (PARAM_PREFIX | PARAM_MATCH)) != 0;
+    bool has_range =
+        (parameters->given & (PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_MATCH)) != 0;
     struct history_query query = { .key = parameters->key,
                                    .prefix = parameters->prefix,
+                                   .start = parameters->start,
+                                   .end = parameters->end,
                                    .match = parameters->match,
                                    .keys_only = parameters->keys_only,
                                    .limit = parameters->limit,
@@ -137,8 +143,8 @@ void past_history(struct call *call)
         call_reject(call, ERR_BAD_REQUEST,
                     "GET /history?key=hello shows one key, GET /history?prefix=app/ all keys with "
                     "that prefix, GET /history?prefix= all keys",
-                    "the history needs either a key or a prefix; \"match\" may narrow or replace "
-                    "the prefix");
+                    "the history needs either a key or a prefix; \"start\", \"end\" and "
+                    "\"match\" may narrow or replace the prefix");
     } else if ((parameters->given & PARAM_CURSOR) &&
                !read_cursor(call, &revision, &query.before, &problem)) {
         call_fail(call, &problem);

@@ -80,9 +80,13 @@ static enum err authorize_keys(const struct auth_rights *rights, const struct op
         return authorize_key(rights, op->get.key, missing);
     if (op->type == OP_HISTORY && op->history.query.key.size > 0)
         return authorize_key(rights, op->history.query.key, missing);
-    if (op->type == OP_HISTORY)
-        return authorize_range(rights, op->history.query.prefix,
-                               slice_prefix_end(op->history.query.prefix, buf), missing);
+    if (op->type == OP_HISTORY) {
+        const struct history_query *query = &op->history.query;
+        lower = query->start;
+        upper = query->end;
+        slice_narrow(&lower, &upper, query->prefix, slice_prefix_end(query->prefix, buf));
+        return authorize_range(rights, lower, upper, missing);
+    }
     if (op->type == OP_LIST) {
         list_query_range(&op->list.query, buf, &lower, &upper);
         unsigned char part[KEY_SIZE_MAX + 1];

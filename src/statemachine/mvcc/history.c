@@ -95,8 +95,10 @@ static enum err follow_links(struct reading *reading)
 
 static bool is_selected(struct reading *reading, struct slice key)
 {
+    const struct history_query *query = reading->query;
     uint64_t cost = 0;
-    bool selected = slice_has_prefix(key, reading->query->prefix) &&
+    bool selected = slice_has_prefix(key, query->prefix) && slice_compare(key, query->start) >= 0 &&
+                    (query->end.size == 0 || slice_compare(key, query->end) < 0) &&
                     (reading->pattern == NULL || mvcc_matches(reading->pattern, key, &cost));
     work_spend(reading->work, cost);
     return selected;

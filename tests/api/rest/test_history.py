@@ -213,11 +213,26 @@ class OneNode(unittest.TestCase):
                 ("/history?key=conf", 200),
                 ("/history?prefix=conf", 403),
                 ("/history?prefix=app", 403),
+                ("/history?start=app/a&end=app0", 200),
+                ("/history?prefix=app&start=app/&end=app0", 200),
+                ("/history?start=app/a&end=app1", 403),
+                ("/history?start=app/a", 403),
+                ("/history?end=app0", 403),
+                ("/history?key=conf&start=app/", 400),
                 ("/history?key=ready", 403),
                 ("/kv/conf?at=1h", 410),
                 ("/kv/ready?at=1h", 403),
             ):
                 self.assertEqual(ask(node, "GET", path, headers=token).status, status, path)
+            for key in "app/a", "app/b", "app/c", "app/d", "secret":
+                node.put(key, "1")
+            for query, keys in (
+                ("start=app/b&end=app/d&limit=1", ["app/c", "app/b"]),
+                ("prefix=app/&start=app/d", ["app/d"]),
+                ("prefix=app/&end=app/b", ["app/a"]),
+                ("start=app/d&end=app/b", []),
+            ):
+                self.assertEqual([change["key"] for page in pages(node, query) for change in page["changes"]], keys)
 
     def test_the_audit_log_tells_a_compaction_from_its_dry_run(self):
         cluster = Cluster(1, environment=PATIENT)
