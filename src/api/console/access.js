@@ -11,8 +11,8 @@ export const ACCESS_NAMES = { read: "read only", write: "read and write", "write
 export function parsePermission(permission) {
   const [key, prefix, start, end] = ["key", "prefix", "start", "end"].map(name => member(permission, name)),
     { access } = permission;
-  const range = key != null ? keyRange(key) : prefix != null ? prefixRange(prefix) : { start, end: end || null };
-  const name = start != null ? `${display(start)} … ${display(end ?? "")}` : display(key ?? prefix) || "all keys";
+  const range = key != null ? keyRange(key) : start != null ? { start, end: end || null } : prefixRange(prefix ?? "");
+  const name = start != null ? `${display(start)} … ${display(end ?? "")}` : display(key ?? prefix ?? "") || "all keys";
   return { key, prefix, range, name, access, read: access !== "write-only", write: access !== "read" };
 }
 

@@ -39,12 +39,28 @@ export function member(object, name) {
 const escaped = bytes => Array.from(bytes, byte => `\\x${hex(byte)}`).join("");
 const SEQUENCE = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[^ -~]/g;
 
-export const display = key =>
+export const withSpaces = key =>
   key.replace(/\\(?=x[0-9a-f]{2})/gi, escaped).replace(SEQUENCE, bytes => {
     const text = bytes.length > 1 && lenient.decode(toArray(bytes));
     return !text || /[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\ufffd]/u.test(text) ? escaped(bytes) : text;
   });
-export const displayName = name => display(fromText(name)).replace(/^ | $| (?= )/g, escaped);
+
+// A slice of the text.  A space is visible only between two other characters.
+export const showSpaces = (text, from = 0, to = text.length) =>
+  text
+    .slice(from, to)
+    .replace(/ /g, (space, at) => (from + at === 0 || (text[from + at + 1] ?? " ") === " " ? escaped(space) : space));
+
+export const display = key => showSpaces(withSpaces(key));
+export const displayName = name => display(fromText(name));
+
+export const lowerCase = key =>
+  key
+    .replace(/[A-Z]+/g, letters => letters.toLowerCase())
+    .replace(SEQUENCE, bytes => {
+      const text = bytes.length > 1 && lenient.decode(toArray(bytes));
+      return text && !text.includes("\ufffd") ? fromText(text.toLowerCase()) : bytes;
+    });
 
 const byteOf = (_, digits) => String.fromCharCode(parseInt(digits, 16));
 export const parseKey = text => fromText(text).replace(/\\x([0-9a-f]{2})/gi, byteOf);

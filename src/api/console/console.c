@@ -18,8 +18,10 @@
 /* Lists the console's JavaScript modules.  Add a new module here and to CONSOLE_FILES in
  * src/api/include.am. */
 #define CONSOLE_MODULES(X)                                                                         \
-    X(access) X(api) X(bytes) X(charts) X(cluster) X(console) X(diff) X(dom) X(editor) X(history)  \
-    X(key_details) X(key_list) X(leases) X(form) X(identities) X(roles) X(search) X(usage)
+    X(access)                                                                                      \
+    X(api) X(bytes) X(charts) X(cluster) X(console) X(diff) X(dom) X(editor) X(history)            \
+        X(key_details) X(key_list) X(leases) X(form) X(identities) X(roles) X(search) X(usage)     \
+            X(deleted) X(undo) X(value) X(write)
 
 #define CONSOLE_DECLARE_MODULE(name)                                                               \
     extern const unsigned char console_##name##_js[];                                              \

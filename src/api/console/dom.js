@@ -83,7 +83,18 @@ export const leaseLink = lease => h("a.mono", { href: address("leases", { lease 
 export const usageLink = onclick => h("a.underlined", { href: address("usage"), onclick }, "See what takes the space");
 export const badge = (kind, ...children) => h(`span.badge.${kind}`, {}, children);
 export const unseen = text => h("span.unseen", {}, text);
-export const failureNote = failure => h("p.note.faint", { role: "alert" }, failure.message);
+
+// A failure's message, without the parts of its hint that are meant for those who write HTTP requests.
+export function explain({ message, status }) {
+  const [reason, hint] = message.split("\n");
+  if (!status || !hint) return message;
+  const advice = hint
+    .split("; ")
+    .filter(part => !/\b(GET|PUT|POST|DELETE) \/|curl |[ ?]\w+=|\{"|Idempotency-|If-Match|holdfast-api/i.test(part));
+  return [reason, advice.join("; ")].join("\n").trim();
+}
+
+export const failureNote = failure => h("p.note.faint", { role: "alert" }, explain(failure));
 
 const FOLDER_LINKS_MAX = 32;
 
@@ -222,7 +233,7 @@ export const button = (selector, text, action, label) =>
             "That did not work",
             failure.code === "condition_failed"
               ? "Another client made a change meanwhile, so nothing was done. Look at it, then try again."
-              : failure.message,
+              : explain(failure),
           );
         }
         this.busy = false;

@@ -1,9 +1,9 @@
 // The dialog that creates a key or changes its value.  Neither overwrites another client's write.
-import { may } from "./access.js";
-import { Failure, callEtcd, send } from "./api.js";
-import { display, fromArray, fromText, keyRange, parseKey, toArray } from "./bytes.js";
-import { $, keyAddress, render, toast, usageLink } from "./dom.js";
-import { onSubmit } from "./form.js";
+import { may, ownPermissions } from "./access.js";
+import { send } from "./api.js";
+import { display, fromText, keyRange, parseKey, toArray } from "./bytes.js";
+import { $, h, keyAddress, toast, usageLink } from "./dom.js";
+import { checkboxes, expiryField, field, openForm, readExpiry } from "./form.js";
 
 // A textarea turns every line end into "\n".  This gives each unchanged line its own end back, and
 // the others the end of the line before them.
@@ -20,40 +20,44 @@ function withLineEnds(text, original) {
   return lines.map(line => line + (end = ends.get(line)?.pop() ?? end)).join("") + last;
 }
 
-const isOutOfSpace = ({ code, message }) => code === "no_space" || message === "Database space exceeded"; // the latter under /v3
-
-// `text`: the present value, or null if it is binary.  `save` gets the new one.
+// `text`: the present value, or null if it is binary.  `save` gets the FormData, and a function that
+// puts the new value with the given parameters.
 function open({ title, key, isNew, text, note, conflict, save }) {
-  const dialog = $("editor"),
-    form = dialog.firstElementChild;
-  form.reset();
-  render($("editor-title"), title);
-  render($("editor-note"), note);
-  render($("editor-error"));
-  Object.assign($("editor-key"), { value: display(key), readOnly: !isNew });
-  Object.assign($("editor-value"), { value: text ?? "", disabled: false });
-  $("editor-value").parentElement.hidden = $("editor-file").required = text === null;
-  $("editor-ttl").parentElement.hidden = !isNew;
-  $("editor-file").onchange = () => ($("editor-value").disabled = $("editor-file").files.length > 0);
-  $("editor-cancel").onclick = () => dialog.close();
-  onSubmit(
-    form,
-    $("editor-error"),
-    async () => {
-      const [file] = $("editor-file").files;
-      await save(
-        file
-          ? fromArray(new Uint8Array(await file.arrayBuffer()))
-          : fromText(withLineEnds($("editor-value").value, text)),
-      );
-      dialog.close();
-    },
-    failure =>
-      failure.code === "condition_failed"
-        ? conflict
-        : [failure.message, isOutOfSpace(failure) && ["\n", usageLink(() => dialog.close())]],
+  const value = h(
+    "textarea",
+    { id: "editor-value", name: "value", rows: 10, autocapitalize: "off", spellcheck: "false" },
+    text,
   );
-  dialog.showModal();
+  const file = h("input", { id: "editor-file", name: "file", type: "file", required: text === null });
+  file.onchange = () => (value.disabled = file.files.length > 0);
+  openForm(
+    title,
+    [
+      field("Key", "key", { id: "editor-key", value: display(key), required: true, readonly: !isNew }),
+      text !== null && h("label", {}, "Value", value),
+      h(
+        "div.pair",
+        {},
+        h("label", {}, "Value from a file", file),
+        isNew && expiryField("30s, 5m, 1h, 7d", { id: "editor-ttl" }),
+      ),
+      note,
+    ],
+    async (data, write) => {
+      const body =
+        file.files.length > 0
+          ? new Uint8Array(await file.files[0].arrayBuffer())
+          : toArray(fromText(withLineEnds(value.value, text)));
+      const put = parameters =>
+        write
+          .attempt(options => send("PUT", "kv", { ...parameters, raw: true }, { ...options, body }))
+          .catch(failure => {
+            throw ["condition_failed", "key_not_found"].includes(failure.code) ? new Error(conflict) : failure;
+          });
+      await save(data, put);
+    },
+    { id: "editor", advise: (failure, leave) => failure.code === "no_space" && ["\n", usageLink(leave)] },
+  );
   $(isNew ? "editor-key" : text === null ? "editor-file" : "editor-value").focus();
 }
 
@@ -63,15 +67,28 @@ export const newKey = prefix =>
     key: prefix,
     isNew: true,
     text: "",
-    note: "In a key, \\xNN stands for any byte.",
+    note: [
+      ownPermissions().some(({ read }) => !read) &&
+        checkboxes(
+          "If your token may only write this key",
+          "replace",
+          [["yes", "Replace it if it exists"]],
+          () => false,
+        ),
+      h("p.faint", {}, "In a key, \\xNN stands for any byte."),
+    ],
     conflict: "This key exists already: open it instead.",
-    async save(value) {
-      const key = parseKey($("editor-key").value),
-        ttl = $("editor-ttl").value.trim() || null;
-      const readable = may("read", keyRange(key)); // a write-only token may not use conditions
-      await send("PUT", "kv", { key, ttl, raw: true, if_revision: readable ? 0 : null }, { body: toArray(value) });
+    async save(data, put) {
+      const key = parseKey(data.get("key")),
+        isBlind = may("write", keyRange(key)) && !may("read", keyRange(key)); // a condition needs both
+      if (isBlind && !data.has("replace"))
+        throw new Error(
+          "Your token may not read this key, so the console cannot tell whether it exists. " +
+            'To save it anyway, select "Replace it if it exists".',
+        );
+      await put({ key, ttl: readExpiry(data), if_revision: isBlind ? null : 0 });
       toast("The key was saved.");
-      if (readable) location.hash = keyAddress(key);
+      if (!isBlind) location.hash = keyAddress(key);
     },
   });
 
@@ -81,15 +98,10 @@ export const editKey = (key, item) =>
     key,
     isNew: false,
     text: item.value ?? null,
-    note: item.lease ? "Saving does not change when the key expires." : "",
+    note: item.lease && h("p.faint", {}, "Saving does not change when the key expires."),
     conflict: "The key was changed meanwhile. Copy your text, cancel, and edit the new version.",
-    async save(value) {
-      // a PUT would make an expiring key permanent; etcd's API can keep its lease
-      const { succeeded } = await callEtcd("kv/txn", {
-        compare: [{ key: btoa(key), target: "MOD", result: "EQUAL", mod_revision: item.revision }],
-        success: [{ request_put: { key: btoa(key), value: btoa(value), ignore_lease: true } }],
-      });
-      if (!succeeded) throw new Failure(412, { code: "condition_failed" });
+    async save(_, put) {
+      await put({ key, ttl: "keep", if_revision: item.revision });
       toast("The value was saved.");
     },
   });

@@ -3,8 +3,9 @@ import { mayAdminister } from "./access.js";
 import { callEtcd, get, live, post, send } from "./api.js";
 import { authPath, displayName } from "./bytes.js";
 import { $, ask, badge, button, empty, failureNote, h, render, table, time, toast } from "./dom.js";
-import { checkboxes, field, openForm } from "./form.js";
+import { checkboxes, expiryField, field, openForm, readExpiry } from "./form.js";
 import { editRole, roleTable } from "./roles.js";
+import { writeOnce } from "./write.js";
 
 const roleChoices = (roles, held = []) =>
   checkboxes("Roles", "roles", [...roles.map(({ name }) => [name, displayName(name)]), ["root", "root"]], name =>
@@ -16,55 +17,67 @@ const passwordField = (label, required) =>
 const newToken = (roles, reload) =>
   openForm(
     "New token",
-    [
-      field("Name", "name", { required: true }),
-      roleChoices(roles),
-      field("Expires after", "ttl", { placeholder: "never, or 1h, 30d" }),
-    ],
-    async data => {
-      const { name, token } = await post("auth/tokens", {
-        name: data.get("name"),
-        roles: data.getAll("roles"),
-        ttl: data.get("ttl").trim() || undefined,
-      });
+    [field("Name", "name", { required: true }), roleChoices(roles), expiryField("1h, 30d")],
+    async (data, write) => {
+      const body = { name: data.get("name"), roles: data.getAll("roles"), ttl: readExpiry(data) };
+      const { name, token } = await write.attempt(options => post("auth/tokens", body, options));
       reload();
       $("form").close();
-      ask(`The token of ${name}`, [
+      ask(`The token of ${displayName(name)}`, [
         h("p", {}, "Copy it now. It is not stored, and cannot be shown again."),
         h("pre", { id: "secret" }, token),
       ]).then(() => $("secret")?.remove());
     },
   );
 
-// `identity` is null for a new user.  Saving takes several requests; after a failure it continues with the rest.
+// `identity` is null for a new user.  Saving takes several requests, and etcd's API has no idempotency
+// keys.  So each attempt reads what is stored, and sends only what is still missing.
 function editIdentity(identity, roles, reload) {
-  const held = new Set(identity?.roles);
-  let name = identity?.name;
+  const before = identity?.roles ?? [];
+  const added = new Set(), // the users that this form has added, or may have
+    touched = new Set(); // the roles that it has granted or revoked, or may have
   openForm(
-    identity ? `Edit ${displayName(name)}` : "New user",
+    identity ? `Edit ${displayName(identity.name)}` : "New user",
     [
-      field("Name", "name", { required: true, autocomplete: "username", value: name, readonly: Boolean(identity) }),
+      field("Name", "name", {
+        required: true,
+        autocomplete: "username",
+        value: identity?.name,
+        readonly: Boolean(identity),
+      }),
       identity
         ? identity.password && passwordField("New password (optional; signs the user out)", false)
         : passwordField("Password", true),
-      roleChoices(roles, identity?.roles),
+      roleChoices(roles, before),
     ],
-    async data => {
-      const wanted = data.getAll("roles"),
-        password = data.get("password"),
-        isNew = name === undefined;
-      if (isNew) {
-        await callEtcd("auth/user/add", { name: data.get("name"), password });
-        name = data.get("name");
-        $("form").querySelector("[name=name]")?.setAttribute("readonly", "");
+    async (data, write) => {
+      const name = identity?.name ?? data.get("name"),
+        wanted = data.getAll("roles"),
+        password = data.get("password");
+      const call = (method, body) => write.attempt(() => callEtcd(`auth/user/${method}`, body));
+      const stored = (await get("auth/tokens")).tokens.find(other => other.name === name),
+        held = stored?.roles ?? [];
+      if (identity && !stored) throw new Error("It was deleted meanwhile.");
+      if (!identity && stored && !added.has(name)) throw new Error("This name exists already: edit it instead.");
+      if (!stored) {
+        added.add(name);
+        await call("add", { name, password }).catch(failure => {
+          if (!write.isInDoubt) added.delete(name);
+          throw failure;
+        });
       }
-      // Grants come first, so that administrators can replace their own role.
-      for (const role of wanted.filter(role => !held.has(role)))
-        await callEtcd("auth/user/grant", { user: name, role }).then(() => held.add(role));
-      for (const role of [...held].filter(role => !wanted.includes(role)))
-        await callEtcd("auth/user/revoke", { name, role }).then(() => held.delete(role));
-      if (password && !isNew) await callEtcd("auth/user/changepw", { name, password });
-      toast(`${name} was saved.`);
+      // Grants come first, so that administrators can replace their own role.  A role that the user
+      // has not touched stays as it is stored, because another administrator may have changed it.
+      for (const role of wanted.filter(role => !held.includes(role) && (!before.includes(role) || touched.has(role)))) {
+        touched.add(role);
+        await call("grant", { user: name, role });
+      }
+      for (const role of held.filter(role => !wanted.includes(role) && (before.includes(role) || touched.has(role)))) {
+        touched.add(role);
+        await call("revoke", { name, role });
+      }
+      if (password && stored) await call("changepw", { name, password });
+      toast(`${displayName(name)} was saved.`);
       reload();
     },
   );
@@ -78,8 +91,8 @@ async function remove({ name }, reload) {
     }))
   )
     return;
-  await send("DELETE", authPath("token", name));
-  toast(`${name} was deleted.`);
+  const path = authPath("token", name);
+  if (await writeOnce(options => send("DELETE", path, {}, options))) toast(`${displayName(name)} was deleted.`);
   reload();
 }
 
@@ -103,12 +116,17 @@ const identityRow = (identity, roles, reload) =>
         identity.roles.length === 0 && "–",
       ),
     ),
-    h("td", { "data-label": "Expires" }, identity.expires ? time(identity.expires) : "never"),
+    h(
+      "td",
+      { "data-label": "Expires" },
+      identity.expires ? time(identity.expires) : "never",
+      new Date(identity.expires ?? NaN) <= Date.now() && [" ", badge("bad", "expired")],
+    ),
     h(
       "td.actions",
       {},
-      button("", "Edit", () => editIdentity(identity, roles, reload), identity.name),
-      button(".danger", "Delete", () => remove(identity, reload), identity.name),
+      button("", "Edit", () => editIdentity(identity, roles, reload), displayName(identity.name)),
+      button(".danger", "Delete", () => remove(identity, reload), displayName(identity.name)),
     ),
   );
 

@@ -1,14 +1,13 @@
 // One key: its value, its expiry and its history, kept up to date.
 import { may, mayChange } from "./access.js";
 import { absent, get, live, send } from "./api.js";
-import { display, hexLines, keyRange, member, toArray, toText } from "./bytes.js";
+import { display, keyRange, member, toText } from "./bytes.js";
 import {
   $,
   ask,
   badge,
   button,
   countdown,
-  download,
   empty,
   facts,
   failureNote,
@@ -21,9 +20,8 @@ import {
 } from "./dom.js";
 import { editKey } from "./editor.js";
 import { KeyHistory } from "./history.js";
-
-const TEXT_SHOWN = 32 * 1024,
-  BYTES_SHOWN = 1024;
+import { TEXT_SHOWN, downloadValue, preview } from "./value.js";
+import { writeOnce } from "./write.js";
 
 let formatsJson = false; // the user's choice, for all keys
 
@@ -47,21 +45,6 @@ function formatJson(text) {
   return result;
 }
 
-function preview(value, text) {
-  const isCut = text === null ? value.length > BYTES_SHOWN : text.length > TEXT_SHOWN;
-  const width = $("key").clientWidth < 660 ? 8 : 16;
-  return [
-    value === ""
-      ? h("p.faint", {}, "The value is empty.")
-      : h(
-          text === null ? "pre.hex" : "pre",
-          { id: "value", tabindex: 0, role: "group", "aria-label": "Value" },
-          text?.slice(0, TEXT_SHOWN) ?? hexLines(value, 0, BYTES_SHOWN, width).join("\n"),
-        ),
-    isCut && h("p.faint", {}, `This is the beginning of ${size(value.length)}. Download the value to see all of it.`),
-  ];
-}
-
 async function remove(key, item) {
   const question = [
     h("span.mono", {}, display(key)),
@@ -71,8 +54,8 @@ async function remove(key, item) {
   ];
   if (!(await ask("Delete this key?", question, { yes: "Delete", danger: true }))) return;
   $("key-title").focus(); // the button is about to disappear
-  await send("DELETE", "kv", { key, if_revision: item.revision });
-  toast("The key was deleted.");
+  if (await writeOnce(options => send("DELETE", "kv", { key, if_revision: item.revision }, options)))
+    toast("The key was deleted.");
 }
 
 function details(key, item, readAt = Date.now()) {
@@ -99,10 +82,10 @@ function details(key, item, readAt = Date.now()) {
       {},
       h("h3", {}, "Value ", item.value_b64 != null && badge("plain", "binary")),
       json && h("button", { type: "button", "aria-pressed": String(formatsJson), onclick: toggle }, "Format JSON"),
-      button("", "Download", () => download(new Blob([toArray(value)]), display(key).split("/").pop() || "value")),
+      button("", "Download", () => downloadValue(key, value)),
       writable && [button("", "Edit", () => editKey(key, item)), button(".danger", "Delete", () => remove(key, item))],
     ),
-    preview(value, (formatsJson && json) || text),
+    preview(value, (formatsJson && json) || text, "value"),
   ];
 }
 

@@ -1,11 +1,13 @@
 // The list of keys under a prefix, one page at a time, with "/" as the separator of folders.
-import { ACCESS_NAMES, allowedParts, may, ownPermissions } from "./access.js";
+import { ACCESS_NAMES, allowedParts, may, mayChange, ownPermissions } from "./access.js";
 import { get, live } from "./api.js";
 import { display, folderOf, fromText, keyRange, member, parseKey, prefixRange } from "./bytes.js";
+import { showDeleted } from "./deleted.js";
 import {
   $,
   address,
   badge,
+  button,
   counted,
   empty,
   failureNote,
@@ -18,9 +20,9 @@ import {
   unseen,
 } from "./dom.js";
 import { newKey } from "./editor.js";
-import { showDeleted } from "./history.js";
 import { showKey } from "./key_details.js";
 import { showMatches } from "./search.js";
+import { deleteKeys } from "./undo.js";
 
 const PAGE = 100;
 
@@ -123,6 +125,7 @@ function nothing({ prefix, find }, parts) {
 function showList(place, signal) {
   const parts = allowedParts("read", prefixRange(place.prefix));
   const turn = (text, to) => h("a.button", { href: address("keys", { prefix: place.prefix || null, ...to }) }, text);
+  const isDeletable = place.prefix.endsWith("/") && mayChange(prefixRange(place.prefix));
   let seen = Infinity;
   live(
     signal,
@@ -140,6 +143,10 @@ function showList(place, signal) {
               ["Name", "Size.number", "Version.number.wide", "Revision.number.wide"],
               page.entries.map(entry => row(entry, place, changedAfter)),
             ),
+      );
+      render(
+        $("folder-actions"),
+        count > 0 && isDeletable && button(".danger", "Delete folder", () => deleteKeys({ prefix: place.prefix })),
       );
       render($("count"), !(place.find && page.entries.length === 0) && counted(count, "key"));
       render(
@@ -192,7 +199,7 @@ let timer = 0;
 // Enter also opens the key of that name, if there is or was one.
 function connectSearch(view) {
   const input = $("find-key"),
-    search = text => (text ? { prefix: text, find: view === "keys" } : {});
+    search = text => (text ? { prefix: text, find: true } : {});
   input.oninput = () => {
     clearTimeout(timer);
     timer = setTimeout(() => {
@@ -232,12 +239,12 @@ export function showKeys(view, { prefix = "", from, before, find, key }, signal)
   if (list?.id !== here) {
     leaveKeys();
     list = { id: here, controller: new AbortController() };
-    for (const id of ["list", "count", "pages", "matches"]) render($(id));
+    for (const id of ["list", "count", "pages", "matches", "folder-actions"]) render($(id));
     showPath(view, prefix);
     showPermissions();
     connectSearch(view);
     (view === "keys" ? showList : showDeleted)(place, list.controller.signal, isSelected);
-    if (place.find) showMatches(place, list.controller.signal, isSelected);
+    if (view === "keys" && place.find) showMatches(place, list.controller.signal, isSelected);
   }
   if (!isTyping || selected) $("find-key").value = display(prefix);
   const [writable] = allowedParts("write", prefixRange(folderOf(prefix)));

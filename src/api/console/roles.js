@@ -4,11 +4,14 @@ import { absent, get, send } from "./api.js";
 import { authPath, display, displayName, parseKey } from "./bytes.js";
 import { ask, badge, button, counted, h, icon, table, toast } from "./dom.js";
 import { checkboxes, field, openForm, select } from "./form.js";
+import { writeOnce } from "./write.js";
 
 const SCOPES = [
   ["prefix", "Prefix"],
   ["key", "Key"],
-  ["start", "Range"],
+  ["range", "Range"],
+  ["from", "From a key on"],
+  ["all", "All keys"],
 ];
 const AREAS = [
   ["members", "members"],
@@ -18,9 +21,15 @@ const AREAS = [
 ];
 const onKeys = role => role.permissions.filter(permission => permission.access).map(parsePermission);
 const areasOf = role => role.permissions.flatMap(permission => permission.admin ?? []);
+const administers = (role, area) => areasOf(role).some(own => own === area || own === "all");
 
-function permissionFields({ key, prefix, range, access }) {
-  const scope = key != null ? "key" : prefix != null ? "prefix" : "start";
+function scopeOf({ key, prefix, range }) {
+  if (key != null) return "key";
+  if (range.start === "" && range.end === null) return "all";
+  return prefix != null ? "prefix" : range.end === null ? "from" : "range";
+}
+
+function permissionFields(scope, { start, end }, access) {
   const input = (name, label, value, placeholder) =>
     h("input", {
       name,
@@ -35,56 +44,72 @@ function permissionFields({ key, prefix, range, access }) {
     "div.permission",
     {},
     select("Scope", "scope", SCOPES, scope),
-    input("key", "Prefix, key or start", range.start),
-    input("end", "End, excluded", scope === "start" ? range.end : "", "end, excluded"),
+    input("key", "Prefix, key or start", start),
+    input("end", "End, excluded", scope === "range" ? end : "", "end, excluded"),
     select("Access", "access", Object.entries(ACCESS_NAMES), access),
     h("button", { type: "button", "aria-label": "Remove this permission", onclick: () => row.remove() }, icon("close")),
   );
   return row;
 }
 
-function readPermissions(data) {
-  const bytes = (name, i) => btoa(parseKey(data.getAll(name)[i])),
-    admin = data.getAll("admin");
-  return data
-    .getAll("scope")
-    .map((scope, i) => ({
-      [`${scope}_b64`]: bytes("key", i),
-      end_b64: scope === "start" ? bytes("end", i) : undefined,
-      access: data.getAll("access")[i],
-    }))
-    .concat(admin.length > 0 ? { admin } : []);
+// A range without a lower bound begins at the lowest key.
+function storedFields(permission) {
+  const { start, end } = permission.range,
+    scope = scopeOf(permission);
+  return permissionFields(scope, { start: scope === "range" ? start || "\0" : start, end }, permission.access);
 }
+
+// An empty field never stands for "no bound".
+function readPermissions(data) {
+  const permissions = data.getAll("scope").map((scope, i) => {
+    const access = data.getAll("access")[i];
+    const bytes = (name, noun) => {
+      const text = data.getAll(name)[i];
+      if (text === "") throw new Error(`Permission ${i + 1} has no ${noun}. Fill it in, or remove that row.`);
+      return btoa(parseKey(text));
+    };
+    if (scope === "all") return { all: true, access };
+    if (scope === "key" || scope === "prefix") return { [`${scope}_b64`]: bytes("key", scope), access };
+    return { start_b64: bytes("key", "start"), end_b64: scope === "range" ? bytes("end", "end") : undefined, access };
+  });
+  return permissions.concat(data.has("admin") ? { admin: data.getAll("admin") } : []);
+}
+
+// Equal for roles that allow the same, whichever way their permissions are written.
+const meaningOf = role =>
+  role &&
+  JSON.stringify([
+    onKeys(role)
+      .map(({ range, access }) => JSON.stringify([range, access]))
+      .sort(),
+    AREAS.map(([area]) => administers(role, area)),
+  ]);
 
 // `role` is null for a new one, which begins without permissions.
 export function editRole(role, reload) {
-  const areas = role ? areasOf(role) : [];
   const add = button("", "Add a permission", () => {
-    add.before(permissionFields(parsePermission({ prefix: "", access: "read" })));
+    add.before(permissionFields("prefix", {}, "read"));
     add.previousSibling.querySelector("input").focus();
   });
   openForm(
     role ? `Edit ${displayName(role.name)}` : "New role",
     [
       !role && field("Name", "name", { required: true }),
-      h(
-        "fieldset",
-        {},
-        h("legend", {}, "Keys ", h("span.faint", {}, "(an empty prefix means all keys)")),
-        role && onKeys(role).map(permissionFields),
-        add,
-      ),
-      checkboxes("May administer", "admin", AREAS, area => areas.includes(area) || areas.includes("all")),
+      h("fieldset", {}, h("legend", {}, "Keys"), role && onKeys(role).map(storedFields), add),
+      checkboxes("May administer", "admin", AREAS, area => role !== null && administers(role, area)),
     ],
-    async data => {
-      const path = authPath("role", role?.name ?? data.get("name"));
-      if (JSON.stringify((await get(path).catch(absent))?.permissions) !== JSON.stringify(role?.permissions))
+    async (data, write) => {
+      const path = authPath("role", role?.name ?? data.get("name")),
+        wanted = { permissions: readPermissions(data) },
+        stored = meaningOf(await get(path).catch(absent));
+      if (stored === meaningOf(role))
+        await write.attempt(options => send("PUT", path, {}, { ...options, body: JSON.stringify(wanted) }));
+      else if (!write.isInDoubt || stored !== meaningOf(wanted))
         throw new Error(
           role
             ? "The role was changed meanwhile. Cancel, and edit the new version."
             : "This role exists already: edit it instead.",
         );
-      await send("PUT", path, {}, { body: JSON.stringify({ permissions: readPermissions(data) }) });
       toast("The role was saved.");
       reload();
     },
@@ -100,8 +125,8 @@ async function remove({ name }, holders, reload) {
     ))
   )
     return;
-  await send("DELETE", authPath("role", name));
-  toast("The role was deleted.");
+  const path = authPath("role", name);
+  if (await writeOnce(options => send("DELETE", path, {}, options))) toast("The role was deleted.");
   reload();
 }
 
@@ -130,8 +155,8 @@ export function roleTable(roles, identities, reload) {
             areasOf(role).map(area => badge("warn", `admin: ${area}`)),
             role.permissions.length === 0 && "–",
           ],
-          button("", "Edit", () => editRole(role, reload), role.name),
-          button(".danger", "Delete", () => remove(role, holders(role.name), reload), role.name),
+          button("", "Edit", () => editRole(role, reload), displayName(role.name)),
+          button(".danger", "Delete", () => remove(role, holders(role.name), reload), displayName(role.name)),
         ),
       ),
     ],

@@ -1,12 +1,11 @@
 // Where the space goes: the largest prefixes, as a tree.  Counting reads the whole index, so this
 // view loads only on request.
 import { mayChange } from "./access.js";
-import { get, request, send } from "./api.js";
+import { get, request } from "./api.js";
 import { display, keyRange, member, prefixRange } from "./bytes.js";
 import {
   $,
   address,
-  ask,
   button,
   counted,
   empty,
@@ -20,34 +19,13 @@ import {
   size,
   table,
   time,
-  toast,
 } from "./dom.js";
+import { deleteKeys } from "./undo.js";
 
 const NESTED_SHARE_MIN = 0.01; // smaller rows appear once their prefix is opened
 const timeout = "60s"; // millions of keys take longer than the default
 
 const percent = (part, whole) => `${Math.round((100 * part) / whole)}%`;
-
-async function remove({ key, prefix }, reload) {
-  const { count } = key ? { count: 1 } : await get("kv", { prefix, count_only: true, timeout });
-  const text = [
-    h(
-      "p",
-      {},
-      key ? "This deletes " : "This deletes every key that begins with ",
-      h("span.mono", {}, display(key ?? prefix)),
-    ),
-    h(
-      "p",
-      {},
-      "The quota is freed at once. Keys without a lease can be restored under Keys › Deleted, until the history is compacted.",
-    ),
-  ];
-  if (!(await ask(`Delete ${counted(count, "key")}?`, text, { yes: "Delete", danger: true }))) return;
-  const { deleted } = await send("DELETE", "kv", { key, prefix, timeout });
-  toast(`${counted(deleted, "key")} deleted.`);
-  await reload();
-}
 
 // Puts each row below its longest prefix.  A prefix is larger than its parts, so it is ranked before them.
 function asTree(ranking) {
@@ -91,7 +69,7 @@ function usageRow(row, by, total, reload) {
       "td.actions",
       {},
       mayChange(key ? keyRange(key) : prefixRange(prefix)) &&
-        button(".danger", "Delete", () => remove(row, reload), display(name)),
+        button(".danger", "Delete", async () => (await deleteKeys(row)) && reload(), display(name)),
     ),
   );
 }

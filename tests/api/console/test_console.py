@@ -111,7 +111,7 @@ class Keys(Page, SharedCluster):
     def test_keys_are_created_browsed_and_follow_other_clients(self):
         self.open("keys?prefix=new/")
         self.see("#list", "No keys")
-        self.assertTrue(10_000 < browser.run(FIRST_VIEW) < 150_000)
+        self.assertIn(browser.run(FIRST_VIEW), range(10_001, 150_000))
         browser.press("#new-key")
         browser.fill("#editor-key", "new/grüße/" + MARKUP)
         browser.fill("#editor-value", "hello & " + MARKUP)
@@ -293,7 +293,7 @@ class Keys(Page, SharedCluster):
         self.db.put("shop/later", "stays")
         self.review("deleted")
         browser.press(".revert")
-        self.confirm("under shop/features/", "2 keys will be restored", "0 newer keys")
+        self.confirm("under shop/features/", "2 keys will be restored")
         self.stored("shop/features/search", b'{"name": "features/search", "enabled": true}')
         self.stored("shop/later", b"stays")
 
@@ -638,6 +638,7 @@ class Tokens(Page):
         browser.press("#permissions a", "inbox/")
         self.see("#list", "No access")
         browser.press("#new-key")
+        browser.run("document.querySelector('#editor [name=replace]').click()")
         browser.fill("#editor-key", "inbox/2", submit=True)
         self.gone("#editor")
         self.assertEqual(self.as_root("GET", "/kv/inbox/2")["value"], "")
@@ -746,6 +747,7 @@ class Space(Page):
             browser.press("#editor-save")
             self.see("#trouble", "Alarm", "quota", "See what takes the space")
             browser.press("#editor-error a", "See what takes the space")
+            self.confirm("Discard your changes?")
             self.see("#quota", "4.0 MiB quota (100%)")
             self.see("#usage [data-id='prefix /ci/logs/']", "69%", "570", "2.8 MiB")
             self.gone("#trouble a")

@@ -1,0 +1,129 @@
+// The keys that were deleted under a prefix, grouped by the revision that deleted them.
+import { allowedParts, mayChange } from "./access.js";
+import { live } from "./api.js";
+import { display, folderOf, keyRange, member, prefixRange } from "./bytes.js";
+import { $, address, badge, button, counted, empty, failureNote, h, icon, number, render, time } from "./dom.js";
+import { readChanges } from "./history.js";
+import { literalStart, patternOf, searchTest } from "./search.js";
+import { undo } from "./undo.js";
+
+const SEARCHED_PAGES = 5,
+  KEYS_SHOWN = 100,
+  GROUP_SHOWN = 20;
+
+// The keys whose latest change is a delete, grouped by revision.  A key has a `loss` if the changes
+// show that it cannot be restored.
+function deletions(changes) {
+  const latest = new Map(),
+    groups = new Map();
+  for (const { key, type, revision, time, expired, lease } of changes.sort((a, b) => b.revision - a.revision)) {
+    const deleted = latest.get(key);
+    if (deleted?.revision > revision) deleted.loss ??= Boolean(lease) && "had a lease";
+    if (latest.has(key)) continue;
+    latest.set(key, type === "delete" ? { key, revision, loss: expired ? "expired" : undefined } : null);
+    if (type !== "delete") continue;
+    if (!groups.has(revision)) groups.set(revision, { revision, time, keys: [] });
+    groups.get(revision).keys.push(latest.get(key));
+  }
+  return [...groups.values()];
+}
+
+// What Undo covers: the open folder, or else as little as has all the sorted `keys`.  Undefined if
+// the token may change neither.
+function scopeOf(keys, { prefix, isSearch }) {
+  const [first, last] = [keys[0].key, keys.at(-1).key];
+  let shared = 0;
+  while (shared < first.length && first[shared] === last[shared]) shared++;
+  return [!isSearch && { prefix }, first === last ? { key: first } : { prefix: first.slice(0, shared) }].find(
+    scope => scope && mayChange(scope.key ? keyRange(scope.key) : prefixRange(scope.prefix)),
+  );
+}
+
+// `isCut`: the search ended in this revision, which may have deleted more.
+function group({ revision, time: when, keys }, view, isCut) {
+  keys.sort((a, b) => (a.key < b.key ? -1 : 1));
+  const scope = (isCut || keys.some(({ loss }) => !loss)) && scopeOf(keys, view),
+    folder = folderOf(view.prefix);
+  const entry = ({ key, loss }) =>
+    h(
+      "li",
+      { "data-id": key },
+      h(
+        "a.entry",
+        { href: view.addressOf(key), title: display(key), "aria-current": view.isSelected(key) && "true" },
+        icon("key"),
+        h("span.mono", {}, display((key.startsWith(folder) && key.slice(folder.length)) || key)),
+        loss && badge("warn", icon("clock"), loss),
+      ),
+    );
+  return h(
+    "div",
+    { "data-id": revision },
+    h(
+      "div.bar",
+      {},
+      h(
+        "span",
+        {},
+        `${isCut ? "At least " : ""}${counted(keys.length, "key")} `,
+        h("span.faint", {}, `in revision ${revision}, `, time(when)),
+      ),
+      scope && button(".revert", "Undo …", () => undo(revision, scope), `revision ${revision}`),
+    ),
+    h(
+      "ul.deletion",
+      {},
+      keys.slice(0, GROUP_SHOWN).map(entry),
+      keys.length > GROUP_SHOWN &&
+        h("li.faint", {}, `and ${number(keys.length - GROUP_SHOWN)} more; type a longer prefix to find one`),
+    ),
+  );
+}
+
+export function showDeleted({ prefix: typed, find }, signal, isSelected) {
+  const match = patternOf(typed),
+    prefix = match ? literalStart(typed) : typed,
+    isSearch = find || Boolean(match);
+  const addressOf = key => address("deleted", { prefix: typed || null, find, key });
+  const view = { prefix, isSearch, isSelected, addressOf },
+    isWanted = isSearch ? searchTest(typed) : () => true;
+  // The node finds the text as it was typed, and so reaches further back.  Other spellings need all changes.
+  const exact = allowedParts("read", prefixRange(prefix)),
+    parts = isSearch ? allowedParts("read", prefixRange("")) : exact;
+  const queries = exact.map(part => ({ ...part, match })).concat(isSearch ? parts : []);
+  let depth = 1;
+  async function load() {
+    const found = await Promise.all(
+      queries.map(query => readChanges({ ...query, keys_only: true }, Infinity, signal, depth * SEARCHED_PAGES)),
+    );
+    signal.throwIfAborted();
+    const changes = found.flatMap(({ changes }) => changes).map(change => ({ ...change, key: member(change, "key") }));
+    const groups = deletions(changes.filter(({ key }) => isWanted(key))),
+      unfinished = found.filter(({ more }) => more);
+    const isCut = ({ revision }) => unfinished.some(({ changes }) => changes.at(-1)?.revision === revision);
+    let left = depth * KEYS_SHOWN;
+    const shown = groups.filter(({ keys }) => left > 0 && ((left -= Math.min(keys.length, GROUP_SHOWN)), true));
+    render(
+      $("list"),
+      queries.length === 0
+        ? empty("lock", "No access", "Your token may not read keys here.")
+        : shown.length === 0
+          ? empty(
+              "history",
+              "No deleted keys",
+              unfinished.length > 0
+                ? "There are none in the newest part of the history."
+                : "Deleted keys appear here until the history is compacted.",
+            )
+          : shown.map(one => group(one, view, isCut(one))),
+    );
+    render($("count"), "newest first");
+    render(
+      $("pages"),
+      (unfinished.length > 0 || shown.length < groups.length) &&
+        button("", "Look further back", () => ((depth *= 2), load())),
+    );
+    return parts.length === 1 ? { range: parts[0], revision: Math.min(...found.map(({ revision }) => revision)) } : {};
+  }
+  live(signal, load, failure => render($("list"), failureNote(failure)));
+}
