@@ -24,11 +24,15 @@ PROGRAM_ARCHIVES = libcli.a libtools.a libserver.a libapi.a libbackup.a libadmis
 PROGRAM_LIBS = $(PROGRAM_ARCHIVES) libclient.la libbase.a $(LIBRARY_LIBS)
 
 # Writes a rule's files as arrays named after folder and file, so that the program needs no separate files.
-EMBED = $(AM_V_GEN)$(MKDIR_P) $(@D) && { echo '\#include <stddef.h>'; for file in $^; do \
+# If the rule sets EMBED_FORMS to "plain gzip", each file gets a second array, whose name ends in _gzip.
+EMBED_FORMS = plain
+EMBED = $(AM_V_GEN)$(MKDIR_P) $(@D) && { echo '\#include <stddef.h>'; \
+	for file in $^; do for form in $(EMBED_FORMS); do \
 	name=`basename $$(dirname $$file)`_`basename $$file | tr . _`; \
+	if [ $$form = gzip ]; then name=$${name}_gzip; gzip -9n <$$file; else cat $$file; fi >$@.bytes || exit; \
 	echo "extern const unsigned char $$name[]; extern const size_t $${name}_size;"; \
-	echo "const unsigned char $$name[] = {"; od -An -v -tx1 $$file | sed 's/ \(..\)/0x\1,/g'; echo '};'; \
-	echo "const size_t $${name}_size = sizeof $$name;"; done; } >$@.new && mv $@.new $@
+	echo "const unsigned char $$name[] = {"; od -An -v -tx1 $@.bytes | sed 's/ \(..\)/0x\1,/g'; echo '};'; \
+	echo "const size_t $${name}_size = sizeof $$name;"; done; done; } >$@.new && rm $@.bytes && mv $@.new $@
 
 include src/client/include.am
 if SERVER

@@ -219,6 +219,7 @@ struct call {
     bool allows_cookie;
     const char *cookie; /* The value of Set-Cookie, or NULL. */
     bool nosniff;
+    bool is_gzipped; /* The response's body has the Content-Encoding gzip. */
     /* The value of Retry-After in a 429 or 503.  If 0, one second is sent. */
     uint64_t retry_after_s;
     const char *allow;

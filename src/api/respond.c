@@ -190,6 +190,10 @@ static void add_call_headers(const struct call *call, int status, struct reply_h
         add_header(h, "Idempotency-Replayed", "true");
     if (call->nosniff)
         add_header(h, "X-Content-Type-Options", "nosniff");
+    if (call->is_gzipped) {
+        add_header(h, "Content-Encoding", "gzip");
+        add_header(h, "Vary", "Accept-Encoding");
+    }
     if (call->content_security_policy != NULL)
         add_header(h, "Content-Security-Policy", call->content_security_policy);
     if (trace_exists(&call->trace)) {
@@ -219,7 +223,7 @@ static void fail_memory_limit(struct call *call)
                 applied ? "the operations were applied, but their results cannot be sent: " : "",
                 memory_budget(HTTP_BUFFERED_MAX));
     call->etag = 0;
-    call->nosniff = false;
+    call->nosniff = call->is_gzipped = false;
     call_fail_with(call, &failure);
 }
 

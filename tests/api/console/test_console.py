@@ -3,6 +3,7 @@
 screenshots of it.  HOLDFAST_CONSOLE_KEYS: how many keys the large folder has; from a
 million, the large value has 1 MiB."""
 
+import gzip
 import json
 import os
 import tempfile
@@ -148,6 +149,15 @@ class Keys(Page, SharedCluster):
         self.listed("grüße/")
         browser.command("POST", "back")
         self.see_all("#value", ["changed by another client"])
+
+    def test_files_are_compressed_only_for_those_who_accept_it(self):
+        def get(accepted):
+            return self.node.request("GET", "/ui/console.js", headers={"Accept-Encoding": accepted})
+
+        packed = get("gzip, deflate, br")
+        self.assertEqual(packed.headers["Content-Encoding"], "gzip")
+        for accepted in "identity", "gzip;q=0":
+            self.assertEqual(get(accepted).body, gzip.decompress(packed.body))
 
     def test_keys_of_etcd_are_counted_found_and_formatted(self):
         value = r'{"id":12345678901234567890,"2":[1.0,{}],"1":"a, \"b\": {\\"}'
