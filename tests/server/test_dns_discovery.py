@@ -13,7 +13,7 @@ import threading
 import unittest
 from http.server import BaseHTTPRequestHandler
 
-from support.cluster import HANG_S, PROGRAM, Cluster, Node, ask, main, wait_for
+from support.cluster import FOUNDERS_LISTEN, HANG_S, PROGRAM, Cluster, Node, ask, main, wait_for
 from support.dns import Dns, packed_name
 from support.members import members, wait_members
 
@@ -248,7 +248,9 @@ class Discover(unittest.TestCase):
             joiner.wait_logged("start its first nodes with --expect=N")
             # --expect=1 explicitly asks for a cluster of one.
             dns.addresses[NAME] = hosts(2)
-            DiscoveringNode(cluster, "node2", "127.0.7.2", dns, expect=1).start()
+            cluster.environment = {**cluster.environment, **FOUNDERS_LISTEN}
+            founder = DiscoveringNode(cluster, "node2", "127.0.7.2", dns, expect=1).start()
+            founder.wait_logged("waiting before founding a new cluster")
             wait_members(cluster, ["node1", "node2"])
 
     def test_srv_records_supply_the_ports(self):

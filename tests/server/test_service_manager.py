@@ -9,7 +9,7 @@ import tempfile
 import time
 import unittest
 
-from support.cluster import HANG_S, PROGRAM, Cluster, main, wait_for
+from support.cluster import FOUNDERS_LISTEN, HANG_S, PROGRAM, Cluster, main, wait_for
 from support.commands import run
 
 
@@ -53,6 +53,15 @@ class Service(unittest.TestCase):
                 self.reports.append(self.socket.recv(4096).decode())
         except TimeoutError:
             return report in self.reports
+
+    def test_a_founder_is_ready_only_after_it_has_listened(self):
+        for storage in "lmdb", "memory":
+            self.received("")
+            self.reports.clear()
+            with Cluster(1, f"--storage={storage}", environment=self.environment | FOUNDERS_LISTEN) as cluster:
+                wait_for("the node is ready", lambda: self.received("READY=1"))
+                self.assertEqual(cluster.nodes[0].status()["state"], "leader")
+                self.assertIn("waiting before founding a new cluster", cluster.nodes[0].log())
 
     def test_the_socket_may_be_abstract(self):
         self.socket = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
