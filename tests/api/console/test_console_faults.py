@@ -327,7 +327,7 @@ class RevokedToken(Page):
         revoke("alice")
         sign_in("bob")
         self.see("#value", "unsaved")
-        self.assertEqual(browser.run("return document.getElementById('editor-value').value"), "")
+        self.assertEqual(browser.run("return document.getElementById('editor').childElementCount"), 0)
 
 
 if __name__ == "__main__":
