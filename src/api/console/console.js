@@ -30,7 +30,7 @@ let identity; // from /auth/whoami; null: not signed in; undefined: not known ye
 let shown = new AbortController();
 let hasLeader = true;
 const health = {}; // the health check's `currentAt` and `failure`, as a live view has them
-let interrupted; // { name, wasEditing }: whose sign-in has ended while the page was open
+let interrupted; // { name, dialog }: whose sign-in has ended, and the form that was open then
 
 function route() {
   const [, asked, query = ""] = location.hash.match(/^#\/(\w+)(?:\?(.*))?$/) ?? [];
@@ -66,7 +66,7 @@ function setIdentity(now) {
   leaveKeys();
   route();
   if (!identity) return $("token").focus();
-  if (interrupted?.wasEditing) $("editor").showModal();
+  interrupted?.dialog?.showModal();
   interrupted = undefined;
 }
 
@@ -155,7 +155,8 @@ async function refresh() {
 }
 
 whenSignedOut(hadToken => {
-  if (identity) interrupted = { name: identity.identity, wasEditing: $("editor").open };
+  const form = "dialog[open]:not(#question, :has([type=password]))"; // closing empties one with a password
+  if (identity) interrupted = { name: identity.identity, dialog: document.querySelector(form) };
   for (const dialog of document.querySelectorAll("dialog[open]")) dialog.close();
   setIdentity(null);
   showHealth("Not signed in", [], "unknown");
@@ -164,7 +165,7 @@ whenSignedOut(hadToken => {
     render(
       $("sign-in-error"),
       "This token or sign-in is not valid. It may have expired or been revoked. A password needs its user name.",
-      interrupted?.wasEditing && ` Your unsaved text returns when you sign in as ${interrupted.name} again.`,
+      interrupted?.dialog && ` Your unsaved changes return when you sign in as ${interrupted.name} again.`,
     );
 });
 

@@ -65,7 +65,7 @@ class Page(ConsolePage):
         self.see_outdated()
         self.see_all(".dot.good, #cluster-view button", [])
         self.see_rate("writes", lambda shown: shown == "–")
-        self.assertNotIn("now", browser.text("#members"))
+        self.assertNotIn("now", browser.text("#members").split())
 
 
 class LostNode(Page):
