@@ -84,7 +84,8 @@ class BackupFrom(unittest.TestCase):
             return output_of(*words, token, f"--endpoints={node.url}", "--timeout=60s")
 
         def state():
-            return command("export").splitlines()[:-1], command("role", "list"), command("token", "list")
+            keys = re.sub(r'(?<="expires_ms":)\d+', "", command("export"))  # measured anew by each export
+            return keys.splitlines()[:-1], command("role", "list"), command("token", "list")
 
         lease = ask(node, "POST", "/leases", {"ttl": "1h"}).json()["lease"]
         put(node, f"leased?lease={lease}")

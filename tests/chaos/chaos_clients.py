@@ -479,7 +479,9 @@ class Client(threading.Thread):
 
     def claim(self):
         step = {"op": "claim", "prefix": f"q.{self.shared.epoch}/"}
-        self.send_pop(step, {"type": "pop", "prefix": step["prefix"], "to": CLAIMS + step["prefix"], "ttl": LASTING_TTL})
+        self.send_pop(
+            step, {"type": "pop", "prefix": step["prefix"], "to": CLAIMS + step["prefix"], "ttl": LASTING_TTL}
+        )
 
     def send_txn(self, record, body, on_result, query=()):
         def on_response(status, response):
