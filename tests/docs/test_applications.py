@@ -28,8 +28,11 @@ class Applications(unittest.TestCase):
         cluster = SecureCluster(
             3,
             lambda node: [
-                f"--tls-{kind}={node.cluster.path(name)}"
-                for kind, name in (("cert", "node.crt"), ("key", "node.key"), ("client-ca", "ca.crt"))
+                "--tls-client-required",
+                *(
+                    f"--tls-{kind}={node.cluster.path(name)}"
+                    for kind, name in (("cert", "node.crt"), ("key", "node.key"), ("client-ca", "ca.crt"))
+                ),
             ],
         )
         cluster.make("cert", "init", ".")

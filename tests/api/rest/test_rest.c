@@ -366,7 +366,10 @@ TEST(delete_by_prefix_must_be_explicit)
     rest_expect_body(rest_delete(&rest, "/kv?prefix=app/"), 200,
                      "{\"deleted\":12,\"revision\":15}");
     rest_expect_body(rest_delete(&rest, "/kv?prefix=app/"), 200, "{\"deleted\":0,\"revision\":15}");
-    rest_expect_body(rest_delete(&rest, "/kv?prefix="), 200, "{\"deleted\":1,\"revision\":16}");
+    rest_expect(rest_delete(&rest, "/kv?prefix="), 400);
+    rest_expect_body(rest_request(&rest, "DELETE", "/kv?prefix=", "Holdfast-All-Keys: true\r\n",
+                                  slice_of(NULL, 0)),
+                     200, "{\"deleted\":1,\"revision\":16}");
 }
 
 /* ---- batches */
