@@ -126,6 +126,7 @@ REST = {
     "history": [
         lambda f: {"query": {"key": f.key()}},
         lambda f: {"query": {"prefix": f.key(), "limit": 1, "match": "**"}},
+        lambda f: {"query": {"start": "a", "end": "b", "limit": 1}},
     ],
     "usage": [lambda f: {"query": {"prefix": f.key(), "start": "a"}}],
     "revert": [
