@@ -178,6 +178,7 @@ install=no
 provide() {
     case ${0##*/} in demo | bench) ;; *) exit 0 ;; esac
     build_go_programs() { :; }
+    pkg-config() { echo; }
     CC=true
 }
 configure_in() { :; }
