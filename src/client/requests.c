@@ -597,10 +597,11 @@ static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n
 {
     for (size_t i = 0; i < n_ops; i++) {
         if (!op_is_valid(&ops[i], strcmp(list_name, "the batch") != 0)) {
-            snprintf(why, HOLDFAST_MESSAGE_MAX,
-                     "operation %zu of %s has no key of 1 to 8192 bytes, or its type, value "
-                     "or condition is wrong",
-                     i, list_name);
+            snprintf(
+                why, HOLDFAST_MESSAGE_MAX,
+                "operation %zu of %s has no key or prefix of 1 to 8192 bytes, or its type, value "
+                "or condition is wrong",
+                i, list_name);
             return false;
         }
         bool is_queue = ops[i].type == HOLDFAST_OP_APPEND || ops[i].type == HOLDFAST_OP_POP;

@@ -99,7 +99,7 @@ export const editKey = (key, item) =>
     isNew: false,
     text: item.value ?? null,
     note: item.lease && h("p.faint", {}, "Saving does not change when the key expires."),
-    conflict: "The key was changed meanwhile. Copy your text, cancel, and edit the new version.",
+    conflict: "The key was deleted or changed meanwhile. Copy your text, cancel, and open it again.",
     async save(_, put) {
       await put({ key, ttl: "keep", if_revision: item.revision });
       toast("The value was saved.");

@@ -91,7 +91,9 @@ void kv_fail_read(struct call *call)
                                                 .oldest_revision = read->seen_revision,
                                                 .oldest_time_ms = read->seen_time_ms });
     } else if (call->op.err == ERR_OUT_OF_RANGE) {
-        call_reject(call, ERR_OUT_OF_RANGE, "an age needs a unit, as in 30s or 15m",
+        call_reject(call, ERR_OUT_OF_RANGE,
+                    "GET /history lists the revisions; where an age is allowed, it needs a unit, "
+                    "as in 30s or 15m",
                     "that revision does not exist yet; the latest revision is %s", seen);
     } else if (call->op.err == ERR_BAD_REQUEST && read->choices.kind != TIME_UNIQUE) {
         char text[WHEN_CHOICES_TEXT_MAX];
