@@ -4,12 +4,15 @@
 
 #include <base/arithmetic.h>
 #include <base/os/clock.h>
+#include <cli/subprocess/process_stat.h>
 #include <cli/subprocess/process_tree.h>
 
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -46,7 +49,7 @@ static void kill_descendants(struct keeper_state *state, const struct process_tr
                              pid_t parent)
 {
     for (int round = 0; round < KILL_ROUNDS_MAX; round++) {
-        if (process_tree_signal(tree, SIGKILL, state->ended ? 0 : state->command) == 0)
+        if (process_tree_signal(tree, SIGKILL, state->ended ? 0 : state->command, NULL) == 0)
             return;
         nanosleep(&(struct timespec){ 0, KILL_EVERY_MS * 1000000L }, NULL);
         reap_children(state, parent);
@@ -68,10 +71,9 @@ static _Noreturn void keep(struct keeper_state *state, pid_t parent)
         uint64_t wait_ms = left_ms == 0 ? CHECK_MS : min_u64(left_ms, CHECK_MS);
         siginfo_t info;
         int signal = sigtimedwait(&all, &info, &(struct timespec){ 0, (long)wait_ms * 1000000 });
-        /* A script that runs `kill $PPID` means the program that the user has started. */
-        if (signal > 0 && info.si_code == SI_USER && getppid() == parent &&
-            (info.si_pid == state->command || process_tree_has(&tree, info.si_pid)))
-            kill(parent, signal);
+        bool is_from_process = signal > 0 && info.si_code <= SI_USER;
+        if (is_from_process && getppid() == parent)
+            sigqueue(parent, signal, (union sigval){ .sival_int = info.si_pid });
     }
     kill_descendants(state, &tree, parent);
     _exit(0);
@@ -85,6 +87,23 @@ static void await_keeper(const int ready[2])
     while (read(ready[0], &byte, 1) < 0 && errno == EINTR)
         ;
     close(ready[0]);
+}
+
+/* Whoever kills holdfast by name must not kill the keeper too.  pkill, killall and pidof look at a
+ * process's name, its arguments and its executable.
+ *
+ * libbsd's setproctitle would have to copy the environment at the start of every command. */
+static void change_name(void)
+{
+    static const char name[] = "job-keeper";
+    prctl(PR_SET_NAME, name);
+    char *arguments = program_invocation_name;
+    uint64_t at = (uintptr_t)arguments, end = process_stat(getpid(), PROCESS_ARGUMENTS_END);
+    if (process_stat(getpid(), PROCESS_ARGUMENTS_START) <= at && at < end) {
+        memset(arguments, 0, (size_t)(end - at));
+        snprintf(arguments, (size_t)(end - at), "%s", name);
+    }
+    prctl(PR_SET_DUMPABLE, 0); /* Now only root can read the link /proc/PID/exe. */
 }
 
 /* Exits with an errno value if the command's process cannot be created. */
@@ -109,7 +128,7 @@ static _Noreturn void become_keeper(struct keeper_state *state, pid_t parent, co
     }
     state->command = command;
     setsid();
-    prctl(PR_SET_NAME, "job-keeper"); /* `pkill -9 holdfast` must not match the keeper. */
+    change_name();
     close(ready[1]);
 #ifdef SYS_close_range
     /* Our copies would keep the parent's connections open after it has closed them. */

@@ -9,7 +9,10 @@
  *
  * The command stays in our process group, so the terminal and job control treat it as our child.
  * The keeper moves to a session of its own.  There it survives a SIGKILL for the whole group, as
- * timeout(1) sends it, and does not count when the kernel decides whether our group is orphaned. */
+ * timeout(1) sends it, and does not count when the kernel decides whether our group is orphaned.
+ *
+ * Whoever signals the command's parent, as with `kill $PPID`, means us.  So the keeper forwards
+ * signals to us with sigqueue, whose value is the sender's pid. */
 #ifndef CLI_SUBPROCESS_KEEPER_H
 #define CLI_SUBPROCESS_KEEPER_H
 

@@ -6,8 +6,8 @@
 #ifndef CLI_SUBPROCESS_PROCESS_TREE_H
 #define CLI_SUBPROCESS_PROCESS_TREE_H
 
-#include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 enum { PROCESS_TREE_SPARED_MAX = 64 };
@@ -20,14 +20,22 @@ struct process_tree {
     size_t n_spared;
 };
 
+/* A signal that was sent to the processes of a tree. */
+struct sent_signal {
+    int number;     /* 0 if none was sent. */
+    pid_t group;    /* If not 0, it was sent only to this process group. */
+    uint64_t at_ms; /* By clock_boot_ms. */
+};
+
 /* Begins a tree of the descendants that this process will get from now on. */
 void process_tree_init(struct process_tree *tree);
-bool process_tree_has(const struct process_tree *tree, pid_t pid);
 
 /* Sends `signal` to the process `first`, unless that is 0, and then to the rest of the tree.
- * Returns the number of processes signalled.  Pass signal 0 to only count them.
+ * Of the rest, it skips those that have received `unless`, which may be NULL.  Returns the number
+ * of processes signalled.  Pass signal 0 to only count them.
  *
  * If a shell's child died before the shell, the shell would run the next line of its script. */
-size_t process_tree_signal(const struct process_tree *tree, int signal, pid_t first);
+size_t process_tree_signal(const struct process_tree *tree, int signal, pid_t first,
+                           const struct sent_signal *unless);
 
 #endif

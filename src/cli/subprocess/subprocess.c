@@ -21,6 +21,7 @@ enum {
     POLL_MS = 10, /* How often to check whether the command's remaining processes have exited. */
     /* Limits the wait for a descendant that is stuck in the kernel.  Its SIGKILL stays pending. */
     KILL_WAIT_MS = 1000,
+    COPY_WITHIN_MS = 5000, /* See is_copy. */
 };
 
 void subprocess_signals(sigset_t *set)
@@ -97,7 +98,7 @@ static pid_t running_pid(const struct subprocess *command)
 
 static size_t signal_all(const struct subprocess *command, int signal)
 {
-    return process_tree_signal(&command->tree, signal, running_pid(command));
+    return process_tree_signal(&command->tree, signal, running_pid(command), NULL);
 }
 
 static void record_end(struct subprocess *command, int signal, int exit_status)
@@ -129,6 +130,20 @@ static void update(struct subprocess *command)
     command->overdue = command->shared->overdue;
 }
 
+/* A sender such as pkill or a service manager may signal both us and the keeper.  Returns true for
+ * the later of the two arrivals. */
+static bool is_copy(struct subprocess *command, const siginfo_t *info)
+{
+    struct arrival *last = &command->arrivals[info->si_signo];
+    uint64_t now_ms = clock_boot_ms();
+    bool via_keeper = info->si_code == SI_QUEUE && info->si_pid == command->keeper;
+    pid_t sender = via_keeper ? info->si_value.sival_int : info->si_pid;
+    bool copy =
+        now_ms < last->copy_until_ms && sender == last->sender && via_keeper != last->via_keeper;
+    *last = (struct arrival){ sender, via_keeper, copy ? 0 : now_ms + COPY_WITHIN_MS };
+    return copy;
+}
+
 /* Waits for one signal, and passes it on unless it is a stop signal.  Returns the signal, or -1. */
 static int pass_signal(struct subprocess *command, uint64_t timeout_ms)
 {
@@ -138,19 +153,23 @@ static int pass_signal(struct subprocess *command, uint64_t timeout_ms)
     siginfo_t info;
     subprocess_signals(&signals);
     int signal = sigtimedwait(&signals, &info, &timeout);
+    if (signal > 0 && is_copy(command, &info))
+        signal = -1;
     update(command);
     if (signal <= 0 || signal == SIGCHLD || subprocess_is_stop_signal(signal))
         return signal;
     bool ends = signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
     command->interrupted |= ends;
     /* The terminal sent this signal to the whole process group, so the command already has it. */
-    if (info.si_code == SI_KERNEL)
-        return signal;
+    bool from_terminal = info.si_code == SI_KERNEL;
     pid_t pid = running_pid(command);
-    if (ends)
+    if (!from_terminal && ends)
         signal_all(command, signal);
-    else if (pid != 0)
+    else if (!from_terminal && pid != 0)
         kill(pid, signal);
+    if (ends)
+        command->interruption =
+            (struct sent_signal){ signal, from_terminal ? getpgrp() : 0, clock_boot_ms() };
     return signal;
 }
 
@@ -192,7 +211,12 @@ void subprocess_continue(const struct subprocess *command)
 void subprocess_stop(struct subprocess *command, uint64_t kill_ms)
 {
     command->shared->deadline_ms = kill_ms;
-    signal_all(command, SIGTERM);
+    if (command->ended) {
+        pass_signal(command, 0); /* We may have seen the end before the Ctrl-C that caused it. */
+        process_tree_signal(&command->tree, SIGTERM, 0, &command->interruption);
+    } else {
+        signal_all(command, SIGTERM);
+    }
     for (;;) {
         uint64_t now_ms = clock_boot_ms();
         bool is_late = now_ms + POLL_MS >= kill_ms;

@@ -36,6 +36,12 @@ struct subprocess {
     pid_t keeper; /* 0 once it has exited. */
     struct keeper_state *shared;
     struct process_tree tree;
+    struct sent_signal interruption; /* The last signal that asked the processes to exit. */
+    struct arrival {
+        pid_t sender;
+        bool via_keeper;
+        uint64_t copy_until_ms;
+    } arrivals[NSIG]; /* The last arrival of each signal. */
 };
 
 struct subprocess_variable {
@@ -65,7 +71,10 @@ bool subprocess_wait(struct subprocess *command, uint64_t timeout_ms);
 void subprocess_continue(const struct subprocess *command);
 
 /* Sends SIGTERM to the command's processes, and SIGKILL to those that are left at `kill_ms`.
- * Returns when they have ended. */
+ * Returns when they have ended.
+ *
+ * Many programs skip their cleanup at a second signal.  So if the command has ended, a process that
+ * has already received our or the terminal's request to exit gets no SIGTERM. */
 void subprocess_stop(struct subprocess *command, uint64_t kill_ms);
 /* The command must have ended.  Processes that it has left behind keep running. */
 void subprocess_fini(struct subprocess *command);

@@ -12,6 +12,7 @@ import select
 import shlex
 import signal
 import subprocess
+import sys
 import threading
 import time
 import unittest
@@ -33,6 +34,19 @@ from support.cluster import (
 )
 
 setUpModule = ram_disk.use_in_module
+
+
+# Prints its parent's pid, and then the name of each signal.
+REPORTER = """
+import os, signal
+awaited = {signal.SIGINT, signal.SIGUSR1, signal.SIGUSR2, signal.SIGTERM}
+awaited = {number for number in awaited if signal.getsignal(number) != signal.SIG_IGN}
+signal.pthread_sigmask(signal.SIG_BLOCK, awaited)
+os.write(1, b"%d\\n" % os.getppid())
+while info := signal.sigtimedwait(awaited, 300):
+    os.write(1, signal.Signals(info.si_signo).name.encode() + b"\\n")
+"""
+REPORT = shlex.join([sys.executable, "-c", REPORTER])
 
 
 def take(node, name, value, ttl="5m", wait=None):
@@ -439,6 +453,70 @@ class Locks(SharedCluster):
     def test_a_command_can_signal_the_holder_as_its_parent(self):
         done = self.run_command("lock", "parent", "--", "sh", "-c", "kill $PPID; exec sleep 300")
         self.assertEqual(done.returncode, 128 + signal.SIGTERM)
+
+    def start_reporter(self, name):
+        """Also returns the keeper's pid."""
+        process = self.start_command("lock", name, "--ttl=5m", "--", sys.executable, "-c", REPORTER)
+        self.addCleanup(process.wait, HANG_S)
+        self.addCleanup(process.send_signal, signal.SIGHUP)
+        return process, int(process.stdout.readline())
+
+    def test_a_signal_to_the_parent_arrives_once_whoever_sends_it(self):
+        process, keeper = self.start_reporter("once")
+
+        def expect(number):
+            self.assertTrue(select.select([process.stdout], [], [], HANG_S)[0], f"{number.name} is lost")
+            self.assertEqual(process.stdout.readline().strip(), number.name)
+
+        for _ in range(2):
+            subprocess.run(["sh", "-c", f"kill -USR1 {keeper}"], check=True)
+            expect(signal.SIGUSR1)
+        for first, second in (process.pid, keeper), (keeper, process.pid):
+            os.kill(first, signal.SIGUSR1)
+            expect(signal.SIGUSR1)
+            os.kill(second, signal.SIGUSR1)
+            os.kill(second, signal.SIGUSR2)  # a copy would arrive before this signal
+            expect(signal.SIGUSR2)
+            os.kill(second, signal.SIGUSR2)
+            expect(signal.SIGUSR2)
+            subprocess.run(["sh", "-c", f"kill -USR2 {second}"], check=True)  # the next round has another sender
+            expect(signal.SIGUSR2)
+
+    def test_a_descendant_gets_one_signal_if_the_command_dies_first(self):
+        """The shell waits until its child has taken the signal, or else a second one could merge with it."""
+        for number, on_terminal, start, expected in (
+            (signal.SIGTERM, False, "", "SIGTERM"),
+            (signal.SIGINT, False, "env --default-signal=INT", "SIGINT"),
+            (signal.SIGINT, True, "env --default-signal=INT", "SIGINT"),
+            (signal.SIGINT, True, "env --default-signal=INT setsid", "SIGTERM"),
+            (signal.SIGINT, True, "", "SIGTERM"),  # a background command ignores SIGINT
+        ):
+            with self.subTest(signal=number.name, on_terminal=on_terminal, start=start):
+                ours, theirs = os.openpty()
+                self.addCleanup(os.close, ours)
+                self.addCleanup(os.close, theirs)
+                script = f"trap 'read line; exit 1' INT TERM; {start} {REPORT} & wait"
+                with subprocess.Popen(
+                    ["setsid", "--ctty", *self.command("lock", "single", "--ttl=5m", "--", "sh", "-c", script)],
+                    stdin=theirs,
+                    stdout=subprocess.PIPE,
+                    text=True,
+                ) as process:
+                    process.stdout.readline()
+                    if on_terminal:
+                        os.write(ours, b"\x03")
+                    else:
+                        process.send_signal(number)
+                    received = process.stdout.readline() if expected == number.name else ""
+                    os.write(ours, b"\n")
+                    self.assertEqual((received + process.stdout.read()).split(), [expected])
+
+    def test_killing_holdfast_by_name_spares_the_keeper(self):
+        keeper = pathlib.Path(f"/proc/{self.start_reporter('named')[1]}")
+        self.assertEqual((keeper / "comm").read_bytes(), b"job-keeper\n")
+        self.assertEqual((keeper / "cmdline").read_bytes().rstrip(b"\0"), b"job-keeper")
+        if os.geteuid() != 0:
+            self.assertRaises(PermissionError, (keeper / "exe").readlink)
 
     def test_the_command_has_the_terminal_and_its_job_control(self):
         ours, theirs = os.openpty()
