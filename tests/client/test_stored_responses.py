@@ -240,7 +240,17 @@ class CommandLine(OneNode):
         for held in pop, settlement:
             wait_for("the write arrives", lambda held=held: held.forward)
             program.terminate()
+        wait_for("a signal is late enough to count", lambda: program.terminate() or program.poll() is not None)
         self.assertEqual((program.wait_end(), program.lines), (-signal.SIGTERM, []))
+
+    def test_signals_that_arrive_together_count_as_one(self):
+        self.add_job()
+        held, program = self.hold_next_write(True), self.launch(*self.claim())
+        wait_for("the pop arrives", lambda: held.forward)
+        for number in signal.SIGSTOP, signal.SIGINT, signal.SIGTERM, signal.SIGCONT:
+            program.send_signal(number)
+        program.wait_end()
+        self.assertEqual((self.count("jobs/"), self.count("claims/")), (1, 0))
 
     def test_a_pop_that_fails_with_an_unknown_outcome_gives_its_claim_back(self):
         self.add_job()

@@ -62,11 +62,10 @@ struct lock {
 static volatile sig_atomic_t cancelled_by;
 
 /* The first signal cancels the wait for the lock.  Cancelling needs a request to the cluster, which
- * may take a while, so the user can send a second signal to exit at once.  SIGHUP never counts as
- * the second signal, because a closed terminal may send it twice. */
+ * may take a while, so the user can send a second signal to exit at once. */
 static void on_interrupt(int number)
 {
-    if (cancelled_by != 0 && number != SIGHUP)
+    if (interrupt_insists(number))
         interrupt_exit(number);
     cancelled_by = number;
 }

@@ -1,13 +1,18 @@
 /* interrupt.c - installs and restores the handlers of SIGINT, SIGTERM, SIGHUP and SIGQUIT. */
 #include <cli/session/interrupt.h>
 
+#include <base/os/clock.h>
+
+#include <stdatomic.h>
 #include <stdbool.h>
+#include <stdint.h>
 #include <unistd.h>
 
-enum { SIGNALS = 4 };
+enum { SIGNALS = 4, SAME_REQUEST_MS = 1000 };
 
 static const int numbers[SIGNALS] = { SIGINT, SIGTERM, SIGHUP, SIGQUIT };
 static struct sigaction before[SIGNALS];
+static _Atomic uint64_t first_signal_ms;
 
 static bool interrupts(int number)
 {
@@ -25,6 +30,7 @@ void interrupt_add_signals(sigset_t *set)
 void interrupt_catch(void (*handler)(int number))
 {
     const struct sigaction action = { .sa_handler = handler };
+    first_signal_ms = 0;
     for (int i = 0; i < SIGNALS; i++)
         sigaction(numbers[i], interrupts(numbers[i]) ? &action : NULL, &before[i]);
 }
@@ -33,6 +39,14 @@ void interrupt_restore(void)
 {
     for (int i = 0; i < SIGNALS; i++)
         sigaction(numbers[i], &before[i], NULL);
+}
+
+bool interrupt_insists(int number)
+{
+    uint64_t now_ms = clock_boot_ms(), first_ms = 0;
+    if (atomic_compare_exchange_strong(&first_signal_ms, &first_ms, now_ms))
+        return false;
+    return number != SIGHUP && now_ms >= first_ms + SAME_REQUEST_MS;
 }
 
 void interrupt_exit(int number)

@@ -6,6 +6,7 @@
 #define CLI_SESSION_INTERRUPT_H
 
 #include <signal.h>
+#include <stdbool.h>
 
 /* Adds the four signals to `set`, but leaves out SIGHUP if it is being ignored. */
 void interrupt_add_signals(sigset_t *set);
@@ -14,6 +15,12 @@ void interrupt_add_signals(sigset_t *set);
  * handlers back.  The calls must not nest. */
 void interrupt_catch(void (*handler)(int number));
 void interrupt_restore(void);
+
+/* For a handler that cleans up after the first signal: returns true if this signal is a later one,
+ * with which the user insists on an exit.  One request can arrive twice, as when timeout(1) signals
+ * a process and then its group.  So signals within a second of the first do not count, and neither
+ * does SIGHUP, which a closed terminal may repeat later. */
+bool interrupt_insists(int number);
 
 /* Terminates the process with the signal `number`, so that the parent process sees which signal
  * ended it.  A signal handler may call this function. */

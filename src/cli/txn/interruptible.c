@@ -9,10 +9,9 @@
 
 static volatile sig_atomic_t signalled;
 
-/* SIGHUP never counts as the second signal, because a closed terminal may send it twice. */
 static void on_interrupt(int number)
 {
-    if (signalled != 0 && number != SIGHUP)
+    if (interrupt_insists(number))
         interrupt_exit(number);
     signalled = number;
 }

@@ -5,7 +5,7 @@
 
 #include <cli/session/session.h>
 
-/* From now on a signal cancels `session->call`.  A second signal ends the process at once. */
+/* From now on a signal cancels `session->call`.  A later signal ends the process at once. */
 void interruptible_begin(struct session *session);
 /* Call this after the request.  Cleans up, and lets signals end the process again. */
 void interruptible_end(struct session *session);
