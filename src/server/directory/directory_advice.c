@@ -12,6 +12,7 @@
 #include <base/panic.h>
 #include <base/slice.h>
 #include <server/directory/mount_check.h>
+#include <storage/datadir/directory_access.h>
 #include <storage/datadir/directory_facts.h>
 
 #include <inttypes.h>
@@ -47,7 +48,6 @@ static void retired_path(const char *path, char out[ASIDE_PATH_MAX])
 static char *move_command(const char *path,
                           void (*choose_target)(const char *path, char out[ASIDE_PATH_MAX]))
 {
-    static const char *const parts[] = { "log", "state", "state.old", "snapshot.incoming" };
     char inner[DATA_PATH_MAX], aside[ASIDE_PATH_MAX], *text;
     size_t size;
     FILE *out = open_memstream(&text, &size);
@@ -62,8 +62,8 @@ static char *move_command(const char *path,
         fputs("mkdir", out);
         text_shell_path(out, " ", aside);
         fputs(" && mv", out);
-        for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
-            snprintf(inner, sizeof inner, "%s/%s", path, parts[i]);
+        for (const char *const *name = directory_data_names; *name != NULL; name++) {
+            snprintf(inner, sizeof inner, "%s/%s", path, *name);
             if (access(inner, F_OK) == 0)
                 text_shell_path(out, " ", inner);
         }

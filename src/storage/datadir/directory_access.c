@@ -39,22 +39,23 @@
  * Holdfast's deepest files, such as creating/log/data.mdb, are three levels down. */
 enum { USER_NAME_SIZE = 33, NO_GROUP = 65534, DEPTH_MAX = 3 };
 
+const char *const directory_data_names[] = { "log",
+                                             STATE_DIRECTORY,
+                                             OLD_STATE_DIRECTORY,
+                                             EMPTY_STATE_DIRECTORY,
+                                             CREATING_DIRECTORY,
+                                             INCOMING_DIRECTORY,
+                                             SPOOL_FILE,
+                                             CHECK_FILE,
+                                             FENCE_FILE,
+                                             NULL };
+
 bool directory_uses_name(const char *name)
 {
-    static const char *const names[] = { "LOCK",
-                                         "log",
-                                         STATE_DIRECTORY,
-                                         OLD_STATE_DIRECTORY,
-                                         EMPTY_STATE_DIRECTORY,
-                                         CREATING_DIRECTORY,
-                                         INCOMING_DIRECTORY,
-                                         SPOOL_FILE,
-                                         CHECK_FILE,
-                                         FENCE_FILE };
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-        if (strcmp(name, names[i]) == 0)
+    for (const char *const *each = directory_data_names; *each != NULL; each++)
+        if (strcmp(name, *each) == 0)
             return true;
-    return false;
+    return strcmp(name, "LOCK") == 0;
 }
 
 static bool is_supplementary_group(gid_t group)

@@ -5,6 +5,8 @@
 #include <base/err.h>
 #include <base/error_text.h>
 
+/* The files and folders that belong to a node's data, and so move with it.  NULL ends the list. */
+extern const char *const directory_data_names[];
 /* Returns true if Holdfast uses `name` for a file or a folder at the top of a data directory. */
 bool directory_uses_name(const char *name);
 

@@ -166,6 +166,22 @@ class Split(unittest.TestCase):
                     self.assertEqual(second.stop(), 0)
                     self.assertFalse(os.path.exists(os.path.join(second.data, "FENCE")))
 
+    def test_the_fence_moves_with_the_data_if_the_directory_cannot_be_renamed(self):
+        with Cluster(2, environment=STABLE_LEADER) as cluster:
+            first, second = settle(cluster)
+            for node in cluster.nodes:
+                node.stop()
+            recover(first)
+            self.expect_fence(second.start())
+            second.kill()
+            disk = os.path.join(cluster.directory, "disk")
+            os.rename(second.data, disk)
+            os.symlink(disk, second.data)
+            aside = advice.quoted(run("recover", "--yes", *alone(second)).stderr)[0]
+            self.assertEqual(advice.paste(aside).returncode, 0)
+            self.assertEqual(sorted(os.listdir(disk)), ["LOCK", "node.old"])
+            self.assertIn("FENCE", os.listdir(os.path.join(disk, "node.old")))
+
     def test_the_latest_of_several_recoveries_and_restores_wins(self):
         """The old member meets a node that has only joined, in a cluster that does not descend from its own."""
         with Cluster(1, environment=STABLE_LEADER) as cluster:
