@@ -411,6 +411,7 @@ struct node_member {
     uint64_t reports_unanswered;
     bool receiving;           /* True while a large message from the member is arriving. */
     struct link_failure link; /* Why this node cannot connect to the member, if it cannot. */
+    enum auth_stance auth_stance;
     char name[NODE_NAME_MAX + 1];
     char raft_addr[ADDRESS_MAX + 1], http_addr[ADDRESS_MAX + 1];
 };

@@ -212,6 +212,7 @@ uint32_t node_members(const struct node *node, struct node_member *out)
         reports_member(node, member);
         struct link_status link = peers_link_status(node, at->id);
         member->receiving = link.receiving;
+        member->auth_stance = link.auth_stance;
         if (link.failure != NULL)
             member->link = *link.failure;
         snprintf(member->raft_addr, sizeof member->raft_addr, "%s", current->raft_addr[i]);

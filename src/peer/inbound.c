@@ -536,6 +536,8 @@ static void accept_body(struct endpoint *endpoint, const struct peer_table *peer
     unsigned char envelope[ENVELOPE_SIZE];
     for (int i = 0; i < LANES && nonce == NULL; i++)
         link_end_backoff(&peer->links[i]);
+    peer->has_greeted = true;
+    peer->auth_stance = auth_stance_of(request);
     http_request_trust(request);
     if (upgrade == NULL || strcasecmp(upgrade, STREAM_PROTOCOL) != 0) {
         const struct http_header process = { PROCESS_HEADER, endpoint->process };

@@ -43,6 +43,17 @@ struct link_failure {
     bool calls_back;
 };
 
+/* Says whether a node's flags require authentication of its clients.  Two nodes with opposite
+ * stances refuse each other, because the open one would serve the other's data to everyone.  They
+ * do not after `etcdctl auth enable`, which protects all nodes whatever their flags.  A node with
+ * --optional=auth states neither, so that a running cluster can change over. */
+enum auth_stance {
+    AUTH_STANCE_UNSTATED,
+    AUTH_STANCE_REQUIRED,
+    AUTH_STANCE_OPEN,
+    AUTH_STANCE_UNKNOWN, /* Of a peer that has not connected since this node started. */
+};
+
 struct link_status {
     /* The number of bytes that are queued for the peer but not yet passed to the kernel.  Only the
      * connection for log entries and forwarded writes (LANE_BULK) counts. */
@@ -53,6 +64,7 @@ struct link_status {
     /* Why this node cannot connect to the peer, or NULL if it can.  The pointer is valid until
      * control returns to the event loop. */
     const struct link_failure *failure;
+    enum auth_stance auth_stance; /* Also set if this node asks about itself. */
 };
 
 struct network_ops {
@@ -123,10 +135,6 @@ struct network_stats {
  * nonce in this HTTP header of the new connection, so that A recognizes the connection. */
 #define NONCE_HEADER "Holdfast-Nonce"
 
-/* Says whether a node requires authentication of its clients.  Two nodes with opposite stances
- * refuse each other, because the open one would serve the other's data to everyone.  A node with
- * --optional=auth states neither, so that a running cluster can change over. */
-enum auth_stance { AUTH_STANCE_UNSTATED, AUTH_STANCE_REQUIRED, AUTH_STANCE_OPEN };
 #define AUTH_STANCE_HEADER "Holdfast-Auth"
 /* Returns the HTTP header line that states `stance`, with its CRLF, or "". */
 const char *auth_stance_header(enum auth_stance stance);
@@ -150,8 +158,9 @@ struct transport_config {
     /* The TLS settings for all connections, or NULL for plain TCP.  The caller keeps ownership. */
     struct tls *tls;
     bool accepts_no_peer; /* True to refuse every request on the raft port. */
-    /* Returns this node's present stance.  If it is NULL, the node states none. */
-    enum auth_stance (*auth_stance)(void *arg);
+    enum auth_stance auth_stance;
+    /* Returns true after `etcdctl auth enable`.  May be NULL. */
+    bool (*is_auth_enabled)(void *arg);
     void *arg;
 };
 

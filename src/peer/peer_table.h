@@ -27,6 +27,8 @@ struct peer_links {
      * batch of messages, or 0 if none has.  A recent time means that a large message is
      * arriving. */
     uint64_t partial_read_ms;
+    bool has_greeted;
+    enum auth_stance auth_stance; /* As stated in the peer's last accepted greeting. */
     struct peer_links *next_gone;
 };
 

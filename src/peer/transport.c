@@ -113,9 +113,13 @@ static void forget_peer(struct network *network, raft_id id)
 
 static void get_status(struct network *network, raft_id id, struct link_status *out)
 {
+    const struct transport_config *config = &transport_of(network)->endpoint.config;
     struct peer_links *peer = peer_table_find(&transport_of(network)->peers, id);
+    out->auth_stance = id == config->self ? config->auth_stance : AUTH_STANCE_UNKNOWN;
     if (peer == NULL)
         return;
+    if (peer->has_greeted)
+        out->auth_stance = peer->auth_stance;
     out->backlog_bytes = link_backlog(&peer->links[LANE_BULK]);
     out->receiving =
         peer->partial_read_ms != 0 && clock_monotonic_ms() < peer->partial_read_ms + RECEIVING_MS;

@@ -412,10 +412,10 @@ static bool budget_descriptors(struct process *process)
     return true;
 }
 
-static enum auth_stance auth_stance(void *arg)
+static bool is_auth_enabled(void *arg)
 {
     const struct process *process = arg;
-    return protections_stance(&process->options, process->node);
+    return process->node != NULL && node_auth_enabled(process->node);
 }
 
 static int open_transport(struct process *process)
@@ -430,7 +430,8 @@ static int open_transport(struct process *process)
         .connections_max = process->descriptors.from_peers,
         .tls = process->peer_tls,
         .accepts_no_peer = protections_forbid_peers(&process->options),
-        .auth_stance = auth_stance,
+        .auth_stance = protections_stance(&process->options),
+        .is_auth_enabled = is_auth_enabled,
         .arg = process,
     };
     memcpy(config.incarnation, identity->incarnation, sizeof config.incarnation);

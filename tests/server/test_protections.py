@@ -8,9 +8,9 @@ import unittest
 
 from support import advice
 from support.auth import ROOT, root_file
-from support.cluster import STABLE_LEADER, Connection, ask, main, wait_for
+from support.cluster import HANG_S, STABLE_LEADER, Connection, ask, main, wait_for
 from support.commands import failed_start, run
-from support.etcd_auth import add_user, call
+from support.etcd_auth import OK, add_user, by_gateway, by_grpc, call
 from support.members import Joiner, members, wait_members
 from support.secure_cluster import SecureCluster
 
@@ -148,17 +148,53 @@ class Peers(Protections):
         self.assertEqual(node.put("key", b"value", "?timeout=100ms").status, 503)
         self.assertIn(MISMATCH, run("doctor", f"--endpoints={leader.url}", f"--token-file={root_file(cluster)}").stdout)
 
-    def test_after_auth_enable_the_flag_may_differ(self):
-        cluster = self.prepare(2)
+    def start_and_enable_auth(self, n):
+        cluster = self.prepare(n)
         for node in cluster.nodes:
             node.start(self.key, self.auth[1])
         leader = cluster.wait_ready()
         add_user(leader, b"root")
         call(leader, "AuthEnable")
         cluster.wait_applied()
-        leader.stop()
-        leader.start(self.key, *self.auth)
+        return cluster
+
+    def restart(self, cluster, node, *flags):
+        node.stop()
+        node.start(self.key, *flags)
         cluster.wait_ready()
+
+    def wait_disable_says(self, node, text):
+        """Each member has to connect to `node` first."""
+        wait_for(f"AuthDisable says {text}", lambda: text in str(by_grpc(node, "AuthDisable", ROOT, {})[0]))
+
+    def test_the_flag_may_differ_after_auth_enable_and_then_auth_disable_is_refused(self):
+        cluster = self.start_and_enable_auth(3)
+        flagged, other, _ = cluster.nodes
+        self.restart(cluster, flagged, *self.auth)
+        for node in cluster.nodes:
+            self.wait_disable_says(node, "restart node1 without --auth")
+            self.assertTrue(call(node, "AuthStatus", ROOT)["enabled"])
+            self.assertNotIn("node1", by_gateway(node, "AuthDisable", None, {})[0][1])
+        self.restart(cluster, flagged, *self.auth)
+        self.restart(cluster, flagged, self.auth[1])
+        self.wait_disable_says(other, str(OK))
+        self.restart(cluster, flagged, self.auth[1])
+
+    def test_auth_disable_waits_for_a_member_whose_flags_are_unknown(self):
+        cluster = self.start_and_enable_auth(3)
+        absent, other, _ = cluster.nodes
+        absent.stop()
+        self.restart(cluster, other, self.auth[1])
+        self.wait_disable_says(other, "node1 has not connected")
+        self.restart(cluster, absent, *self.auth, "--optional=auth")
+        self.wait_disable_says(absent, str(OK))
+
+    def test_auth_disable_is_applied_if_all_members_have_the_flag(self):
+        cluster = self.start_and_enable_auth(2)
+        for node in cluster.nodes:
+            self.restart(cluster, node, *self.auth)
+        self.wait_disable_says(cluster.nodes[0], "`auth enable` is undone")
+        self.restart(cluster, cluster.nodes[0], *self.auth)
 
     def test_auth_without_a_cluster_key_accepts_no_peer(self):
         cluster = self.prepare(1)

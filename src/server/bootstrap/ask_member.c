@@ -198,7 +198,7 @@ void ask_member_send(struct question *question, unsigned key, const char *addres
      */
     char headers[128];
     snprintf(headers, sizeof headers, "%s%s", request.headers,
-             auth_stance_header(protections_stance(&process->options, NULL)));
+             auth_stance_header(protections_stance(&process->options)));
     if (question->join.size > 0)
         request.headers = headers;
     if (question->server == NULL &&

@@ -134,10 +134,10 @@ bool protections_forbid_peers(const struct options *options)
     return protections_required(options) == PROTECTED_BY_AUTH && !options->insecure;
 }
 
-enum auth_stance protections_stance(const struct options *options, const struct node *node)
+enum auth_stance protections_stance(const struct options *options)
 {
-    /* A witness has no data, and `etcdctl auth enable` protects all nodes whatever their flags. */
-    if (options->witness || options->optional.auth || (node != NULL && node_auth_enabled(node)))
+    /* A witness has no data. */
+    if (options->witness || options->optional.auth)
         return AUTH_STANCE_UNSTATED;
     return options->auth ? AUTH_STANCE_REQUIRED : AUTH_STANCE_OPEN;
 }

@@ -41,7 +41,6 @@ void protections_record(const struct options *options, uint64_t recorded, struct
 /* Returns true if the node must accept no peer, because it requires authentication of clients and
  * has no means to authenticate nodes. */
 bool protections_forbid_peers(const struct options *options);
-/* `node` is NULL before the node has joined a cluster. */
-enum auth_stance protections_stance(const struct options *options, const struct node *node);
+enum auth_stance protections_stance(const struct options *options);
 
 #endif

@@ -6,6 +6,7 @@
  * changes do not overwrite each other. */
 #include <admission/admission.h>
 #include <admission/new_credentials.h>
+#include <api/api.h>
 #include <api/call.h>
 #include <api/etcd/errors.h>
 #include <api/etcd/etcd.pb-c.h>
@@ -16,9 +17,13 @@
 #include <auth/auth.h>
 #include <auth/role_edits.h>
 #include <base/err.h>
+#include <base/error_text.h>
 #include <base/limits.h>
 #include <base/slice.h>
 #include <http/grpc.h>
+#include <node/node.h>
+#include <node/op.h>
+#include <peer/peer.h>
 #include <wire/command/command_auth.h>
 
 #include <string.h>
@@ -106,16 +111,59 @@ static void on_disabled(struct call *call)
         GRPC_FAILED_PRECONDITION,
         "`auth enable` is undone, but this node still requires authentication because of --auth"
     };
-    const struct admission *admission = call->worker->api->config.admission;
-    if (call->op.err == OK && admission != NULL && admission_requires_auth(admission))
+    const struct api_config *config = &call->worker->api->config;
+    bool has_auth_flag = config->admission != NULL && admission_requires_auth(config->admission);
+    if (call->op.err == OK && has_auth_flag && !config->auth_is_optional)
         rpc_fail(call, still_required);
     else
         on_changed(call);
 }
 
+static const char *find_by_stance(const struct node_cluster *cluster, enum auth_stance stance)
+{
+    for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++)
+        if (!at->witness && at->auth_stance == stance)
+            return at->name[0] != '\0' ? at->name : at->raft_addr;
+    return NULL;
+}
+
+/* Only `auth enable` lets members with and without --auth work together (enum auth_stance).
+ * Returns false, with a message in `why`, unless the members are known to agree. */
+static bool check_stances(const struct node_cluster *cluster, struct error_text *why)
+{
+    const char *with_flag = find_by_stance(cluster, AUTH_STANCE_REQUIRED);
+    const char *without_flag = find_by_stance(cluster, AUTH_STANCE_OPEN);
+    const char *unknown = find_by_stance(cluster, AUTH_STANCE_UNKNOWN);
+    if (with_flag != NULL && without_flag != NULL)
+        error_text_set(why,
+                       "%s has --auth, and %s would serve its data to everyone: restart %s without "
+                       "--auth, and repeat this command",
+                       with_flag, without_flag, with_flag);
+    else if (unknown != NULL)
+        error_text_set(why,
+                       "%s has not connected to this node, and may differ from it in --auth: start "
+                       "or remove that member, and repeat this command",
+                       unknown);
+    else
+        return true;
+    return false;
+}
+
+static void disable(struct call *call)
+{
+    struct error_text why;
+    if (rpc_failed(call, 0))
+        return;
+    if (node_auth_enabled(call->worker->api->node) && !check_stances(call->op.cluster, &why))
+        rpc_fail(call, (struct rpc_error){ GRPC_FAILED_PRECONDITION, why.text });
+    else
+        call_write(call, command_encode_edit(&(struct auth_edit){ .kind = EDIT_DISABLE }),
+                   on_disabled);
+}
+
 void etcd_auth_disable(struct call *call)
 {
-    call_write(call, command_encode_edit(&(struct auth_edit){ .kind = EDIT_DISABLE }), on_disabled);
+    call_read_members(call, OP_BARRIER, disable);
 }
 
 /* ---- Users */
