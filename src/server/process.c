@@ -340,7 +340,7 @@ static int check_protections(struct process *process)
     const struct protected_data data = protections_of_node(process->node, process->log);
     if (!protections_check(&process->options, data, &why))
         return refuse_start(why.text);
-    protections_record(&process->options, data.recorded, process->log);
+    protections_record(&process->options, process->node, process->log);
     return EXIT_STATUS_OK;
 }
 

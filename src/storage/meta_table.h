@@ -40,5 +40,7 @@ struct meta_put {
 #define AUTH_ROW_ENABLED "enabled"
 /* Both `meta` tables can have this row, with bits of enum recorded_protection. */
 #define PROTECTIONS_ROW "protections"
+/* The rows "peer.0", "peer.1", ... of the log's `meta` table list the other members. */
+#define PEER_ROW_PREFIX "peer."
 
 #endif

@@ -4,6 +4,8 @@ import contextlib
 import pathlib
 import re
 import shlex
+import shutil
+import subprocess
 import unittest
 
 from support import advice
@@ -68,6 +70,31 @@ class Record(Protections):
         cluster.wait_ready()
         node.kill()
         self.assert_refused(node, [], "start the node with --auth")
+
+    @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
+    def test_a_protection_that_the_last_release_recorded_counts(self):
+        """Release 0.2.0 records its protections in the state, and leaves the log's rows as they were."""
+        cluster = self.prepare(1)
+        node = cluster.nodes[0]
+
+        def serve(*flags):
+            node.start(*flags)
+            cluster.wait_ready()
+            self.assertEqual(node.stop(), 0)
+
+        def on_log(*tool, **more):
+            return subprocess.check_output([*tool, "-s", "meta", f"{node.data}/log"], text=True, timeout=HANG_S, **more)
+
+        serve(*self.auth)
+        serve(*self.auth, "--optional=auth")
+        rows = re.findall(r"(?m)^ (protections.*\n) (.*\n)", on_log("mdb_dump", "-p"))
+        serve(*self.auth)
+        on_log("mdb_load", "-T", input="".join(key + value for key, value in rows))
+        self.assert_refused(node, [], "start the node with --auth")
+        node.start(*self.auth, "--optional=auth", "--flush-interval=60s")
+        cluster.wait_ready()
+        node.kill()
+        serve()
 
     def test_one_optional_run_gives_a_protection_up(self):
         cluster = self.prepare(1)

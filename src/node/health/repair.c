@@ -77,7 +77,7 @@ static uint64_t peer_hash(raft_id id, const char *raft_addr)
 
 static void peer_key(char key[META_KEY_MAX], uint32_t i)
 {
-    snprintf(key, META_KEY_MAX, "peer.%u", i);
+    snprintf(key, META_KEY_MAX, PEER_ROW_PREFIX "%u", i);
 }
 
 static void add_member(struct node *node, raft_id id, const char *raft_addr)

@@ -7,8 +7,8 @@
  *
  * The record is a row of the log, which is written before any entry of this run, and which a
  * witness and a node with a damaged state have too.  The state gets a copy with each flush, for
- * backups. That copy counts while the log has no row: after a restore, and in a directory of
- * release 0.2.0.
+ * backups.  That copy counts too if it is newer than the log's row, because a restore and release
+ * 0.2.0 write only the state.
  *
  * A new member has no record.  Its peers refuse it instead (enum auth_stance). */
 #include <server/directory/protections.h>
@@ -34,29 +34,51 @@ struct protected_data protections_of_state(const struct statemachine *sm)
                                     .state_requires_auth = statemachine_auth_enabled(sm) };
 }
 
-static bool read_log_record(struct log_store *log, uint64_t *out)
+/* The index up to which the state had been flushed when the log's row was written. */
+static const char INDEX_ROW[] = "protections_index";
+
+/* One of the two copies of the record.  An absent copy is all 0. */
+struct record_copy {
+    uint64_t protections;
+    uint64_t flushed_index;
+};
+
+/* A newer state only adds protections, because it may be another member's snapshot. */
+static uint64_t merge_records(struct record_copy log, struct record_copy state)
+{
+    bool is_log_newer = log.flushed_index != 0 && log.flushed_index >= state.flushed_index;
+    return log.protections | (is_log_newer ? 0 : state.protections);
+}
+
+static uint64_t read_log_number(struct log_store *log, const char *row)
 {
     char text[META_TEXT_MAX];
-    return log->ops->meta_get(log, PROTECTIONS_ROW, text) == OK &&
-           text_read_number(slice_text(text), out);
+    uint64_t number;
+    bool is_read =
+        log->ops->meta_get(log, row, text) == OK && text_read_number(slice_text(text), &number);
+    return is_read ? number : 0;
 }
 
 struct protected_data protections_of_node(struct node *node, struct log_store *log)
 {
     struct node_member members[MEMBERS_MAX];
-    struct protected_data data = { .state_requires_auth = node_auth_enabled(node),
-                                   .has_peers = node_members(node, members) > 1 };
-    if (!read_log_record(log, &data.recorded))
-        data.recorded = statemachine_protections(node_statemachine(node));
-    return data;
+    const struct statemachine *sm = node_statemachine(node);
+    struct record_copy in_log = { read_log_number(log, PROTECTIONS_ROW),
+                                  read_log_number(log, INDEX_ROW) };
+    struct record_copy in_state = { statemachine_protections(sm), statemachine_durable_index(sm) };
+    return (struct protected_data){ .recorded = merge_records(in_log, in_state),
+                                    .state_requires_auth = node_auth_enabled(node),
+                                    .has_peers = node_members(node, members) > 1 };
 }
 
 /* Returns ERR_NOT_FOUND if the environment, or its record, does not exist. */
 static enum err read_environment(const char *path, enum readonly_env which,
-                                 struct protected_data *out, struct error_text *why)
+                                 struct record_copy *record, struct protected_data *out,
+                                 struct error_text *why)
 {
     struct readonly *env;
     char text[META_TEXT_MAX];
+    const char *index_row = which == READONLY_LOG ? INDEX_ROW : "applied_index";
     enum err err = readonly_open(path, which, &env, why);
     if (err != OK)
         return err;
@@ -66,33 +88,43 @@ static enum err read_environment(const char *path, enum readonly_env which,
     if (err == OK && which == READONLY_LOG) {
         out->state_requires_auth =
             readonly_row(env, AUTH_ROW, text, sizeof text) && strcmp(text, AUTH_ROW_ENABLED) == 0;
-        out->has_peers = readonly_row(env, "peer.0", text, sizeof text) && text[0] != '\0';
+        out->has_peers =
+            readonly_row(env, PEER_ROW_PREFIX "0", text, sizeof text) && text[0] != '\0';
     }
-    if (err == OK && !readonly_number(env, PROTECTIONS_ROW, &out->recorded))
+    if (err == OK && !readonly_number(env, PROTECTIONS_ROW, &record->protections))
         err = ERR_NOT_FOUND;
+    if (err == OK && !readonly_number(env, index_row, &record->flushed_index))
+        record->flushed_index = 0;
     readonly_close(env);
     return err;
 }
 
 bool protections_of_directory(const char *path, struct protected_data *out, struct error_text *why)
 {
+    struct record_copy in_log = { 0 }, in_state = { 0 };
     *out = (struct protected_data){ 0 };
-    enum err err = read_environment(path, READONLY_LOG, out, why);
-    if (err == ERR_NOT_FOUND)
-        err = read_environment(path, READONLY_STATE, out, why);
+    enum err err = read_environment(path, READONLY_LOG, &in_log, out, why);
+    if (err == OK || err == ERR_NOT_FOUND)
+        err = read_environment(path, READONLY_STATE, &in_state, out, why);
+    out->recorded = merge_records(in_log, in_state);
     return err == OK || err == ERR_NOT_FOUND;
 }
 
-void protections_record(const struct options *options, uint64_t recorded, struct log_store *log)
+static void set_log_number(struct log_job *job, uint32_t i, const char *row, uint64_t number)
 {
-    uint64_t required = protections_required(options), in_log;
-    bool is_current =
-        read_log_record(log, &in_log) ? in_log == required : (required | recorded) == 0;
-    if (is_current)
+    snprintf(job->meta[i].key, META_KEY_MAX, "%s", row);
+    snprintf(job->meta[i].text, META_TEXT_MAX, "%" PRIu64, number);
+}
+
+void protections_record(const struct options *options, struct node *node, struct log_store *log)
+{
+    uint64_t required = protections_required(options);
+    if (read_log_number(log, PROTECTIONS_ROW) == required &&
+        protections_of_node(node, log).recorded == required)
         return;
-    struct log_job *job = log_job_new(0, 1);
-    snprintf(job->meta[0].key, META_KEY_MAX, "%s", PROTECTIONS_ROW);
-    snprintf(job->meta[0].text, META_TEXT_MAX, "%" PRIu64, required);
+    struct log_job *job = log_job_new(0, 2);
+    set_log_number(job, 0, PROTECTIONS_ROW, required);
+    set_log_number(job, 1, INDEX_ROW, statemachine_durable_index(node_statemachine(node)));
     log->ops->submit(log, job);
 }
 

@@ -35,8 +35,8 @@ uint64_t protections_lacking(uint64_t covered, struct protected_data data);
 /* Returns false, with a message in `why`, if `options` would leave `data` unprotected. */
 bool protections_check(const struct options *options, struct protected_data data,
                        struct error_text *why);
-/* Replaces the `recorded` protections by those that `options` require. */
-void protections_record(const struct options *options, uint64_t recorded, struct log_store *log);
+/* Replaces the recorded protections by those that `options` require. */
+void protections_record(const struct options *options, struct node *node, struct log_store *log);
 
 /* Returns true if the node must accept no peer, because it requires authentication of clients and
  * has no means to authenticate nodes. */

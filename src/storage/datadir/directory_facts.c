@@ -59,7 +59,7 @@ static bool on_log_row(void *arg, struct slice key, struct slice text)
 {
     struct log_rows *rows = arg;
     struct stored_log *facts = rows->facts;
-    const struct slice peer = slice_text("peer.");
+    const struct slice peer = slice_text(PEER_ROW_PREFIX);
     if (is(key, "name")) {
         text_copy(facts->name, sizeof facts->name, text);
     } else if (is(key, "raft_addr")) {
