@@ -143,7 +143,9 @@ class Client(threading.Thread):
         self.revisions = {}  # what was last seen of a key
         self.writes = 0
         self.expiring = set()  # keys that it has given a time to live
-        self.short_lived = None  # a key that expires during the run, and that it has not yet found absent
+        self.short_lived = None  # the put of a key that expires during the run, until it has found the key absent
+        self.term_at_put = None
+        self.settled_ns = 0  # an earlier such put, called at this time, has found a majority running
         self.stretch = 1  # of the timeout
         self.path = f"{shared.directory}/history.{number}.jsonl"
 
@@ -158,6 +160,8 @@ class Client(threading.Thread):
                 rest(self.rng.random() * 2 * self.shared.pause_s())
             for key in sorted(self.expiring):  # or the lease clock would keep the log from coming to rest
                 self.write({"op": "delete", "key": key})
+            if self.short_lived is not None:
+                self.record_expiry(None)
         for connection in self.connections:
             connection.close()
 
@@ -402,27 +406,51 @@ class Client(threading.Thread):
     def watch_expiry(self):
         """Puts a key with a short time to live, and reads it until it is gone.  For the checker, the expiry is a delete
         with an unknown outcome, which is called when the time to live has passed.  So the key may vanish only after
-        that time, and may never return.  Wrong clocks at a start can end it earlier."""
+        that time, and may never return."""
         if self.short_lived is not None:
-            record = self.read(key=self.short_lived)
+            record = self.read(key=self.short_lived["key"])
             if record["outcome"] == "ok" and "value" not in record:
-                self.expiring.discard(self.short_lived)
-                self.short_lived = None
+                self.expiring.discard(record["key"])
+                self.record_expiry(record["node"] - 1)
             return
+        self.term_at_put = self.term_of(self.rng.choice(self.shared.cluster.serving()))
         value = self.value()
-        self.short_lived = f"e.{value}"
-        self.expiring.add(self.short_lived)
-        put = {"op": "set", "key": self.short_lived, "value": value}
-        self.write(put, "ttl=1s")
+        self.short_lived = {"op": "set", "key": f"e.{value}", "value": value}
+        self.expiring.add(self.short_lived["key"])
+        self.write(self.short_lived, "ttl=1s")
+
+    def term_of(self, number):
+        """The term of the leader that this node knows, or None.  It only matters while clocks can mislead."""
+        if number is None or not self.shared.cluster.has_misleading_clocks:
+            return None
+        try:
+            status, body = self.connections[number].send("GET", "/status", None, self.timeout_s())
+        except (NotSent, OSError):
+            return None
+        found = json.loads(body) if status == 200 else {}
+        return found["term"] if found.get("leader") else None
+
+    def may_have_ended_early(self, number):
+        """Only if the key has lived across an election, soon after a node's start, while wrong clocks could make that
+        look like an outage.  The node `number` has found the key absent."""
+        cluster = self.shared.cluster
+        if not cluster.has_misleading_clocks or cluster.launched_ns < self.settled_ns:
+            return False
+        return self.term_at_put is None or self.term_of(number) != self.term_at_put
+
+    def record_expiry(self, number):
+        put, self.short_lived = self.short_lived, None
         expiry = {
             "op": "delete",
             "key": put["key"],
             "process": self.number,
             "node": put["node"],
             "outcome": "unknown",
-            "call": put["call"] + (0 if self.shared.cluster.may_mistake_time else 1_000_000_000),
+            "call": put["call"] + (0 if self.may_have_ended_early(number) else 1_000_000_000),
         }
         self.file.write(json.dumps(expiry, separators=(",", ":")) + "\n")
+        if put["outcome"] == "ok":
+            self.settled_ns = put["call"]
 
     def touch(self, key):
         """It changes nothing that the checker knows, so it counts as a comparison with what it returns."""

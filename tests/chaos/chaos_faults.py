@@ -341,9 +341,8 @@ class WallClock(Fault):
         seconds = self.rng.choice((-86400 * 365, -3600, -1, 1, 3600, 86400 * 365 * 10))
         others_are_wrong = any(other.faults.get(disk.WALL_MS) for other in self.cluster.nodes if other is not node)
         # A clock that is one second slow is plausible, and wins while a node is missing.
-        if not self.cluster.may_mistake_time and (others_are_wrong or seconds == -1 or minority(self.cluster) == 0):
-            self.cluster.may_mistake_time = True
-            time.sleep(1)  # the time to live of the keys that were put before
+        if others_are_wrong or seconds == -1 or minority(self.cluster) == 0:
+            self.cluster.has_misleading_clocks = True
         node.faults.set(disk.WALL_MS, seconds * 1000)
 
 

@@ -1,9 +1,13 @@
 #!/usr/bin/env python3
 """Three real nodes under all kinds of faults: see chaos.py.  scripts/search runs longer, and on other clusters."""
 
+import io
+import json
+import types
 import unittest
 
 import chaos
+from chaos_clients import Client
 from support import ram_disk
 from support.cluster import SEED, main
 
@@ -13,6 +17,21 @@ setUpModule = ram_disk.use_in_module
 class Chaos(unittest.TestCase):
     def test_three_nodes_stay_linearizable_and_converge(self):
         self.assertEqual(chaos.execute(3, chaos.ROUNDS, SEED, backup=True), [])
+
+    def test_an_early_expiry_is_excused_only_by_wrong_clocks_a_start_and_an_election_together(self):
+        for clocks, launched_ns, term, is_excused in (
+            (True, 20, 8, True),
+            (False, 20, 8, False),
+            (True, 5, 8, False),
+            (True, 20, 7, False),
+        ):
+            cluster = types.SimpleNamespace(has_misleading_clocks=clocks, launched_ns=launched_ns)
+            client = Client(types.SimpleNamespace(cluster=cluster, directory=""), [], 0, SEED)
+            client.file, client.settled_ns, client.term_at_put = io.StringIO(), 10, 7
+            client.short_lived = {"key": "e", "node": 1, "call": 15, "outcome": "ok"}
+            client.term_of = {0: term}.get
+            client.record_expiry(0)
+            self.assertEqual(json.loads(client.file.getvalue())["call"] == 15, is_excused)
 
 
 if __name__ == "__main__":

@@ -41,6 +41,7 @@ class LoadedCluster(Cluster):
     """With what the clients of the chaos test need."""
 
     client_headers = {}
+    has_misleading_clocks = False
 
     def __init__(self, n, witness):
         # The log must outlast a restart.  A leader that is replaced just after it has sent a snapshot keeps its log for

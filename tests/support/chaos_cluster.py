@@ -39,6 +39,7 @@ class ChaosNode(Node):
 
     def launch(self, command):
         self.failed_before = self.faults.get(disk_faults.FAILED)  # earlier failures ended earlier processes
+        self.cluster.launched_ns = time.monotonic_ns()
         return super().launch(command)
 
     def environment(self):
@@ -120,7 +121,8 @@ class ChaosCluster(Cluster):
 
     node_class = ChaosNode
     client_headers = {}  # for the load-generating clients: a token, if they need one
-    may_mistake_time = False  # whether wrong clocks can have made a start look like a long outage
+    has_misleading_clocks = False  # wrong clocks can win a vote on the time; they stay wrong
+    launched_ns = 0  # when a node was last started, by the monotonic clock
 
     def __init__(self, n, *extra, network=Proxy, slots=0, machine=None, witness=False, **more):
         n += witness
