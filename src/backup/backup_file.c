@@ -192,6 +192,7 @@ static enum err load_label(struct backup_file *backup)
         return fail(backup, ERR_CORRUPT, "%s has a malformed label; use another backup",
                     backup->path);
     backup->current_ms = label.current_ms != 0 ? label.current_ms : backup->latest.time_ms;
+    backup->has_labeled_time = label.current_ms != 0;
     backup->highest =
         label.highest.revision >= backup->latest.revision ? label.highest : backup->latest;
     return OK;

@@ -37,6 +37,7 @@ struct backup_file {
     /* The file's label (backup_label.h).  `latest` stands in for what the label lacks. */
     uint64_t current_ms;
     struct moment highest;
+    bool has_labeled_time;     /* False if `current_ms` is such a stand-in. */
     struct error_text message; /* After an error, says what is wrong and what to do. */
     /* If the error is in the backup's contents, this is a short form of `message` without the path
      * and the advice, such as "is cut off at byte 512".  Otherwise it is empty. */

@@ -3,7 +3,6 @@
  * In a continuous backup, backup_choice_find says where the requested state is.  This file finds
  * the latest intact checkpoint before that target, and verifies the entries in between. */
 #include <backup/backup_source.h>
-#include <statemachine/statemachine_leases.h>
 
 #include <backup/backup_choice.h>
 #include <backup/backup_folder.h>
@@ -16,6 +15,7 @@
 #include <base/error_text.h>
 #include <base/os/clock.h>
 #include <base/slice.h>
+#include <statemachine/statemachine_leases.h>
 #include <wire/entry_block.h>
 #include <wire/log_record.h>
 
@@ -166,7 +166,8 @@ static enum err open_index(struct backup_source *source, const struct backup_cho
     source->end = target->high;
     const struct segment *last = &target->run->segments[target->run->n_segments - 1];
     source->current_ms = source->when.kind == WHEN_TIME ? source->when.value : last->end_ms;
-    if (source->end > last->end.index)
+    source->is_dated = source->end <= last->end.index;
+    if (!source->is_dated)
         source->current_ms = max_u64(last->end_ms, source->file.latest.time_ms);
     return OK;
 }
@@ -319,5 +320,12 @@ void backup_source_close(struct backup_source *source)
 
 void backup_source_estimate_time(const struct backup_source *source, struct statemachine *sm)
 {
-    statemachine_estimate_applied_time(sm, max_u64(source->current_ms, source->file.current_ms));
+    const struct backup_file *file = &source->file;
+    uint64_t time_ms = file->has_labeled_time ? file->current_ms : 0;
+    if (source->is_dated)
+        time_ms = source->current_ms;
+    /* The last revision is only a lower bound, because a touch makes none.  To count from it alone
+     * would end a key that was touched long after. */
+    statemachine_estimate_applied_time(sm,
+                                       time_ms != 0 ? max_u64(time_ms, file->latest.time_ms) : 0);
 }

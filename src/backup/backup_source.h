@@ -35,6 +35,7 @@ struct backup_source {
     struct backup_listing listing;
     const struct backup_run *chosen;
     raft_index end; /* The replay ends at this index, or earlier at the requested revision. */
+    bool is_dated;  /* True if a segment shows that no entry lies between `end` and `current_ms`. */
     bool is_pinned;
     int pin;
     char path[SUMS_PATH_MAX];
@@ -61,7 +62,8 @@ MUST_CHECK enum err backup_source_replay(struct backup_source *source, struct st
                                          struct statemachine **out);
 
 /* A state that release 0.2.0 has saved lacks the time of its last entry, from which the keys' own
- * times to live go on.  This gives `sm`, the requested state, the best estimate. */
+ * times to live go on.  This gives `sm`, the requested state, a time at which it was still current,
+ * if the backup records one.  Otherwise the time stays unknown. */
 void backup_source_estimate_time(const struct backup_source *source, struct statemachine *sm);
 
 typedef enum err backup_read_fn(void *arg, struct statemachine *sm, uint64_t revision);

@@ -7,6 +7,7 @@
 #include <base/slice.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_checks.h>
+#include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_restore.h>
 #include <storage/snapshot/state_stream.h>
 #include <storage/snapshot/verify.h>
@@ -104,7 +105,10 @@ static enum err copy_state(void *arg, struct statemachine *sm, uint64_t revision
     struct backup_writer *writer = copy->writer;
     struct state_store *store = statemachine_store(sm);
     ASSERT(revision == statemachine_applied_revision(sm));
-    writer->label = (struct backup_label){ copy->source->current_ms, copy->source->newest };
+    /* A restore may count times to live from the label, so a guess must not become one. */
+    backup_source_estimate_time(copy->source, sm);
+    uint64_t current_ms = statemachine_applied_time_ms(sm) != 0 ? copy->source->current_ms : 0;
+    writer->label = (struct backup_label){ current_ms, copy->source->newest };
     enum err err = row_encoder_begin(&writer->encoder, space_of(copy->source, store));
     if (err == OK)
         err = state_stream_scan(store, NULL, copy_stored_row, copy);

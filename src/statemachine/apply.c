@@ -141,7 +141,7 @@ static enum err dispatch(struct statemachine *sm, const struct record *entry,
         result->err = mvcc_compact(&sm->mvcc, command->revision);
         return is_store_error(result->err) ? result->err : OK;
     case COMMAND_JUMP:
-        jump_apply(sm, command->min_revision, entry->time_ms);
+        jump_apply(sm, command->min_revision, entry);
         return OK;
     case COMMAND_IMPORT:
         return import_apply(sm, &command->import, entry->time_ms, work, result);
@@ -205,7 +205,7 @@ static enum err apply_entry(struct statemachine *sm, const struct record *entry,
         clock_steps_add(&sm->mvcc.steps, step);
     }
     if (sm->awaits_jump)
-        jump_apply(sm, sm->jump_min_revision, entry->time_ms);
+        jump_apply(sm, sm->jump_min_revision, entry);
     if (!is_running(sm)) {
         sm->applied_keys = sm->mvcc.keys;
         sm->applied_sum = sm->mvcc.tables.sum;

@@ -18,27 +18,25 @@
 #include <base/arithmetic.h>
 #include <base/config/when.h>
 #include <base/limits.h>
-#include <base/slice.h>
+#include <raft/raft.h>
 #include <statemachine/lease/lease_store.h>
 #include <statemachine/mvcc/compaction.h>
 #include <statemachine/mvcc/mvcc.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/statemachine_charges.h>
-#include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_members.h>
 #include <statemachine/statemachine_private.h>
 #include <statemachine/statemachine_restore.h>
 #include <statemachine/txn/program.h>
 #include <storage/state_store.h>
 #include <wire/cluster_version.h>
+#include <wire/configuration.h>
+#include <wire/log_record.h>
 
 #define EPOCH_MS 1767225600000ULL /* 2026-01-01T00:00:00Z */
 enum { REVISIONS_PER_MS = 100, JUMP_WITHOUT_CLOCK = 1000 * 1000 * 1000 };
 
 static const char AWAITED_ROW[] = "awaits_jump";
-/* A restored cluster keeps the backup's cluster version.  With this row beside AWAITED_ROW, its
- * first entry follows the rule `jump_spares_own_leases` even if that version lacks the rule. */
-static const char SPARING_ROW[] = "jump_spares_own_leases";
 
 /* ---- choosing the new revision */
 
@@ -74,8 +72,18 @@ uint64_t jump_target(const struct jump *jump, enum jump_fault *fault)
 
 /* ---- jumping */
 
-void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms)
+/* A restored cluster jumps at its first entry, which is also the one that sets its version. */
+static uint16_t version_at(const struct statemachine *sm, const struct record *entry)
 {
+    struct configuration first;
+    if (entry->kind == RAFT_MEMBERS && configuration_decode(entry->payload, &first) == OK)
+        return first.members.version;
+    return statemachine_version(sm);
+}
+
+void jump_apply(struct statemachine *sm, uint64_t min_revision, const struct record *entry)
+{
+    const uint64_t time_ms = entry->time_ms;
     const struct jump jump = { { sm->mvcc.revision, sm->mvcc.revision_ms }, time_ms, min_revision };
     enum jump_fault fault;
     mvcc_jump(&sm->mvcc, jump_target(&jump, &fault), time_ms);
@@ -85,14 +93,10 @@ void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms
     sm->charge_limit = CHARGE_LIMIT_UNSET;
     /* Nobody could renew a granted lease meanwhile, and this state may lack its last keepalives.  A
      * key's own time to live goes on instead, so that an expired key does not return. */
-    if (sm->jump_spares_own_leases ||
-        version_rules(statemachine_version(sm))->jump_spares_own_leases)
+    if (version_rules(version_at(sm, entry))->jump_spares_own_leases)
         leases_restart_granted(sm);
     else
         leases_restart_all(sm);
-    if (sm->jump_spares_own_leases)
-        tables_put_text(&sm->mvcc.tables, SPARING_ROW, NO_ROW);
-    sm->jump_spares_own_leases = false;
     sm->awaits_jump = false;
     sm->urgent = true;
 }
@@ -106,9 +110,6 @@ enum err jump_load(struct statemachine *sm)
 {
     enum err err = tables_get_number(&sm->mvcc.tables, AWAITED_ROW, &sm->jump_min_revision);
     sm->awaits_jump = err == OK;
-    if (err == OK)
-        err = tables_get_number(&sm->mvcc.tables, SPARING_ROW, &(uint64_t){ 0 });
-    sm->jump_spares_own_leases = err == OK;
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
@@ -134,9 +135,6 @@ enum err statemachine_restore(struct statemachine *sm, struct moment highest, ui
     if (highest.revision > mvcc->revision)
         mvcc_jump(mvcc, highest.revision, highest.time_ms);
     tables_put_number(&mvcc->tables, AWAITED_ROW, min_revision);
-    sm->jump_spares_own_leases = statemachine_next_key_expiry(sm) != UINT64_MAX;
-    tables_put_text(&mvcc->tables, SPARING_ROW,
-                    sm->jump_spares_own_leases ? slice_text("1") : NO_ROW);
     sm->jump_min_revision = min_revision;
     sm->awaits_jump = true;
     return OK;

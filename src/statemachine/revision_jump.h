@@ -7,11 +7,12 @@
 
 #include <stdint.h>
 
+struct record;
 struct statemachine;
 
 MUST_CHECK enum err jump_load(struct statemachine *sm);
 /* Raises the revision, and compacts all earlier history.  jump_target computes the new revision
- * from `time_ms` and `min_revision`.  Must not be called while a revision is partly applied. */
-void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms);
+ * from the time of `entry` and `min_revision`.  No revision may be partly applied. */
+void jump_apply(struct statemachine *sm, uint64_t min_revision, const struct record *entry);
 
 #endif

@@ -54,13 +54,7 @@ static const char KEYS_ROW[] = "keys", DIGEST_ROW[] = "digest";
 static const char CHANGES_ROW[] = "unfinished_changes";
 /* This row is absent until a client has reported a verified backup. */
 static const char BACKUP_ROW[] = "last_backup_ms";
-/* The time stamp of an entry, and its index.  An older release applies entries without updating
- * these rows, so they count only if the index is the applied one. */
-static const char STAMP_ROW[] = "stamp_ms", STAMP_INDEX_ROW[] = "stamp_index";
 static const char PUTS_ROW[] = "puts_digest";
-/* This row holds the security settings of the node that last flushed the state (enum
- * recorded_protection).  A missing row means that it required neither client authentication nor TLS
- * between peers. */
 
 #define AT(member) offsetof(struct statemachine, member)
 /* The counters that every flush stores in TABLE_META, with the names of their rows. */
@@ -151,9 +145,9 @@ static enum err load_last_backup(struct statemachine *sm)
 static enum err load_applied_time(struct statemachine *sm)
 {
     uint64_t index;
-    enum err err = tables_get_number(&sm->mvcc.tables, STAMP_INDEX_ROW, &index);
+    enum err err = tables_get_number(&sm->mvcc.tables, META_STAMP_INDEX, &index);
     if (err == OK && index == sm->applied)
-        err = tables_get_number(&sm->mvcc.tables, STAMP_ROW, &sm->applied_time_ms);
+        err = tables_get_number(&sm->mvcc.tables, META_STAMP, &sm->applied_time_ms);
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
@@ -238,8 +232,8 @@ static void put_meta(struct statemachine *sm)
     tables_put_id(&sm->mvcc.tables, META_DIGEST, sm->meta_digest);
     tables_put_id(&sm->mvcc.tables, PUTS_ROW, sm->mvcc.puts_sum);
     if (sm->applied_time_ms != 0) {
-        tables_put_number(&sm->mvcc.tables, STAMP_ROW, sm->applied_time_ms);
-        tables_put_number(&sm->mvcc.tables, STAMP_INDEX_ROW, sm->applied);
+        tables_put_number(&sm->mvcc.tables, META_STAMP, sm->applied_time_ms);
+        tables_put_number(&sm->mvcc.tables, META_STAMP_INDEX, sm->applied);
     }
     if (sm->last_backup_ms != 0)
         tables_put_number(&sm->mvcc.tables, BACKUP_ROW, sm->last_backup_ms);

@@ -126,8 +126,7 @@ struct statemachine {
      * the old cluster.  While that jump is pending (`awaits_jump`), this field holds the operator's
      * lower bound for the new revision (--min-revision), or 0 if there is none. */
     uint64_t jump_min_revision;
-    bool jump_spares_own_leases; /* The pending jump does so in any cluster version. */
-    uint64_t applied_time_ms;    /* See statemachine_applied_time_ms. */
+    uint64_t applied_time_ms; /* See statemachine_applied_time_ms. */
     uint64_t last_backup_ms;
     struct import_state import;
     uint64_t charge_limit, quota;

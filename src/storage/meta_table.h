@@ -27,6 +27,10 @@ struct meta_put {
  * state, which includes the changes that the entry has made so far. */
 #define META_UNFINISHED_KEYS "unfinished_keys"
 #define META_UNFINISHED_DIGEST "unfinished_digest"
+/* The time stamp of an entry, and its index.  An older release applies entries without updating
+ * these rows of the state, so they count only if the index is the applied one. */
+#define META_STAMP "stamp_ms"
+#define META_STAMP_INDEX "stamp_index"
 
 /* `holdfast restore` or `recover` can replace a cluster by a new one.  An old node that detects the
  * new cluster stops serving.  This row of the log's `meta` table then holds the raft address of a

@@ -49,7 +49,7 @@ uint16_t cluster_version_supported(void);
 struct version_rules {
     /* The most operations that one command may have.  It must not exceed PROGRAM_OPS_MAX. */
     uint32_t operations_max;
-    /* If false, the jump after a recovery gives keys their own time to live again in full. */
+    /* If false, the jump after a restore or recovery restarts keys' own times to live. */
     bool jump_spares_own_leases;
 };
 

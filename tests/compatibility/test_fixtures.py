@@ -13,7 +13,6 @@ import re
 import runpy
 import shutil
 import sys
-import time
 import unittest
 
 from support import disk_faults, ram_disk
@@ -24,6 +23,7 @@ from support.follower import exported
 
 ARCHIVES = sorted(pathlib.Path(__file__).parent.glob("*.tar.xz"))
 RELEASES = [archive for archive in ARCHIVES if not archive.name.startswith("before-")]
+HOUR_MS = 3600_000
 setUpModule = ram_disk.use_in_module
 
 
@@ -186,21 +186,50 @@ class Fixtures(unittest.TestCase):
             {"day": 86400_000, "replaced": 7200_000, "short": 3000},
         )
 
-    def test_keys_of_an_early_backup_are_restored_with_the_time_that_is_left(self):
-        for hours, left in (1, {"day": 86400, "replaced": 7200}), (3, {"day": 86400}):
+    def test_no_time_counts_in_a_backup_that_lacks_the_time_of_its_last_entry(self):
+        """It has only the time of its last revision, and its keys may have been touched long after that."""
+        for is_copied in False, True:
             with contextlib.closing(Cluster(1, environment=PATIENT)) as cluster:  # not started before the restore
-                copy, items = self.early_backup(cluster)
+                file, items = self.early_backup(cluster)
+                self.assertNotIn("expires_ms", items["day"])
+                if is_copied:
+                    output_of("backup", f"{file}.copy", f"--from={file}")
+                    file += ".copy"
                 with contextlib.closing(disk_faults.Faults(f"{cluster.directory}/clock")) as clock:
-                    made_ms = items["day"]["expires_ms"] - items["day"]["ttl_ms"]
-                    clock.set(disk_faults.WALL_MS, made_ms + hours * 3600_000 - int(time.time() * 1000))
+                    clock.set(disk_faults.WALL_MS, 365 * 24 * HOUR_MS)
                     cluster.environment = PATIENT | clock.environment()
-                restore(cluster, copy, "--min-revision=1")
+                self.assertIn("last entry is unknown", restore(cluster, file, "--min-revision=1")[0])
                 node = cluster.start().wait_leader()
                 with node.client() as db:
-                    self.assertEqual({item.key: item.ttl for item in db.list("")}, left)
+                    self.assertEqual([round(db.get(key).ttl / 3600) for key in ("day", "replaced")], [24, 2])
                     self.assertEqual(db.batch([{"type": "touch", "key": "day", "ttl": "1h"}]).results[0].ttl, 3600)
                 self.assertEqual(node.stop(), 0)
                 output_of("doctor", f"--data-dir={cluster.directory}/data", f"--id={node.name}")
+
+    def test_no_expired_key_returns_in_a_cluster_whose_upgrade_was_not_finalized(self):
+        for is_restored in False, True:
+            with self.subTest(is_restored), unpacked(RELEASES[0]) as (cluster, contents):
+                node, file = cluster.nodes[0], f"{cluster.directory}/new"
+                address = f"--raft-addr={contents['data']['raft_addr']}", f"--raft-listen={node.raft_addr}"
+                node.start(*address)
+                self.assertEqual(cluster.wait_leader().status()["cluster_version"], 2)
+                for target in "ended?ttl=1h", "left?ttl=5h":
+                    self.assertEqual(ask(node, "PUT", f"/kv/own/{target}", {"value": "1"}).status, 200)
+                self.assertEqual(backup(node, file, f"--token-file={root_file(cluster)}").returncode, 0)
+                node.kill()
+                with contextlib.closing(disk_faults.Faults(f"{cluster.directory}/clock")) as clock:
+                    clock.set(disk_faults.WALL_MS, 2 * HOUR_MS)
+                    cluster.environment = PATIENT | clock.environment()
+                if is_restored:
+                    shutil.rmtree(node.data)
+                    restore(cluster, file, "--min-revision=1")
+                    node.start()
+                else:
+                    output_of("recover", "--yes", "--min-revision=1", *node.flags())
+                    node.start(*address)
+                self.assertEqual(cluster.wait_leader(), node)
+                self.assertEqual(list(keys_of(node, "?prefix=own/")), ["own/left"])
+                self.assertEqual(round(ask(node, "GET", "/kv/own/left").json()["ttl_ms"] / HOUR_MS), 3)
 
     def test_a_reader_that_follows_the_format_document_finds_the_keys(self):
         read = runpy.run_path(f"{TOP}/examples/python/read_backup.py")["contents"]

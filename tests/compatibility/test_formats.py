@@ -10,7 +10,7 @@ import struct
 import subprocess
 import unittest
 
-from support import ram_disk
+from support import disk_faults, ram_disk
 from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, Connection, ask, main
 from support.commands import backup, output_of, restore, run
 from support.peer_protocol import CLUSTER_VERSION, FORMAT_VERSION, Body, checksum, envelope, xxhash
@@ -57,6 +57,29 @@ class Files(unittest.TestCase):
         self.assertNotEqual(done.returncode, 0, done.stdout)
         self.assertRegex(done.stdout, advice)
         self.assertTrue(contents(folder) == before, f"{words[0]} changed files")
+
+    def test_a_recovery_ignores_a_time_stamp_that_an_older_release_has_left_behind(self):
+        for has_log in True, False:
+            with contextlib.ExitStack() as stack:
+                cluster = stack.push(Cluster(1))
+                clock = stack.enter_context(contextlib.closing(disk_faults.Faults(f"{cluster.directory}/clock")))
+                cluster.environment = PATIENT | clock.environment()
+                clock.set(disk_faults.WALL_MS, -2 * 3600_000)
+                node = cluster.start().wait_ready()
+                self.assertEqual(ask(node, "PUT", "/kv/touched?ttl=3h", {"value": "1"}).status, 200)
+                stamp_ms = node.status()["cluster_time_ms"]
+                self.assertEqual(node.stop(), 0)
+                clock.set(disk_faults.WALL_MS, 0)
+                cluster.start().wait_ready()
+                self.assertEqual(ask(node, "POST", "/touch?key=touched&ttl=1h").status, 200)
+                self.assertEqual(node.stop(), 0)
+                set_row(f"{node.data}/state", "stamp_ms", str(stamp_ms))
+                set_row(f"{node.data}/state", "stamp_index", "1")
+                if not has_log:
+                    shutil.rmtree(f"{node.data}/log")
+                said = output_of("recover", "--yes", *node.flags())
+                self.assertIn("that ends 0 keys" if has_log else "last entry is unknown", said)
+                self.assertEqual(ask(cluster.start().wait_ready(), "GET", "/kv/touched").status, 200)
 
     def test_a_file_of_another_version_is_refused_with_advice(self):
         reads = output_of("version")

@@ -123,29 +123,32 @@ class ClusterVersion(Versions):
         self.says(cluster, "doctor", f"learner: its program supports only cluster version {NEWEST}")
         self.assertIsNone(node.status()["leader"])
 
-    def test_restore_and_recover_keep_the_version(self):
-        self.restore_and_recover(PROGRAM, NEWEST)
-        self.restore_and_recover(NEXT, NEWEST + 1)
-
-    def restore_and_recover(self, founder, version):
-        with Cluster(0, environment=PATIENT) as cluster:
-            node, file = (
-                Node(cluster, "one", cluster.ports.take(), cluster.ports.take()),
-                cluster.directory + "/old.backup",
-            )
-            cluster.nodes.append(start(node, founder))
-            cluster.wait_ready()
-            self.assertEqual(run("backup", file, endpoints(cluster), "--timeout=60s", program=founder)[0], 0)
-            for words in ["recover", "--yes"], ["restore", file]:
-                self.assertEqual(node.stop(), 0)
-                if "restore" in words:
+    def test_a_restored_cluster_takes_the_version_that_all_its_first_members_support(self):
+        for programs, version in ((NEXT, PROGRAM), NEWEST), ((NEXT, NEXT), NEWEST + 1):
+            with Cluster(2) as cluster:
+                file = cluster.directory + "/old.backup"
+                cluster.wait_ready()
+                self.assertEqual(run("backup", file, endpoints(cluster), "--timeout=60s")[0], 0)
+                for node in cluster.nodes:
+                    node.kill()
                     shutil.rmtree(node.data)
-                status, output = run(*words, *node.flags(), program=NEXT)
-                self.assertEqual(status, 0, output)
-                for program in NEXT, founder:
+                for node, program in zip(cluster.nodes, programs):
+                    status, output = run("restore", file, *node.flags(), program=NEXT)
+                    self.assertEqual((status, "older releases then cannot run it" in output), (0, True), output)
                     start(node, program)
-                    cluster.wait_ready()
-                    self.assertEqual(versions(cluster), {version}, words)
+                cluster.wait_ready()
+                self.assertEqual(versions(cluster), {version})
+
+    def test_a_recovered_cluster_takes_the_version_of_the_program_that_recovers_it(self):
+        with Cluster(1, environment=PATIENT) as cluster:
+            node = cluster.wait_ready()
+            for program, version in (PROGRAM, NEWEST), (NEXT, NEWEST + 1):
+                self.assertEqual(node.stop(), 0)
+                status, output = run("recover", "--yes", *node.flags(), program=program)
+                self.assertEqual((status, "The cluster version rises" in output), (0, program == NEXT), output)
+                start(node, NEXT)
+                cluster.wait_ready()
+                self.assertEqual(versions(cluster), {version})
 
     def test_an_older_program_refuses_newer_files(self):
         with Cluster(0) as cluster:

@@ -1,14 +1,17 @@
 /* test_leases.c - leases as part of the replicated state: what is bound to them, what frees it, and
  * that a crash and a replay lead to the same. */
+#include "apply.h"
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
 
 #include <statemachine/lease/lease_store.h>
 #include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_private.h>
+#include <statemachine/statemachine_restore.h>
 #include <storage/memory/memory_disk.h>
 #include <wire/command/command_auth.h>
 #include <wire/command/command_header.h>
+#include <wire/configuration.h>
 
 static const struct command_result *grant(struct machine *m, uint64_t id)
 {
@@ -241,6 +244,41 @@ TEST(after_a_recovery_only_granted_leases_have_their_full_time_again)
     ck_assert_uint_eq(expire_after(&m, 1006), 3);
     expect_verified(&m);
     machine_fini(&m);
+}
+
+/* The fixture's own log holds only commands. */
+static void apply_unlogged(struct machine *m, enum raft_kind kind, struct blob *payload)
+{
+    const struct record entry = { .index = statemachine_applied(m->sm) + 1,
+                                  .term = statemachine_applied_term(m->sm),
+                                  .kind = kind,
+                                  .payload = blob_slice(payload) };
+    ck_assert_int_eq(statemachine_apply(m->sm, &entry, &m->result), OK);
+    blob_unref(payload);
+}
+
+/* A node of release 0.2.0 applies that entry too, if it has version 2. */
+TEST(a_restore_follows_only_the_cluster_version_of_its_first_entry)
+{
+    for (uint16_t version = 2; version <= 3; version++) {
+        struct machine m;
+        struct configuration first = { .members = { .n = 1, .version = version },
+                                       .raft_addr = { "127.0.0.1:1" } };
+        first.members.at[0] = (struct raft_member){ .id = 1, .voter = true, .incarnation = 9 };
+        machine_init(&m);
+        m.sm->configuration.members.version = 2;
+        put_expiring(&m, 3, 5000);
+        ck_assert_uint_eq(expire_after(&m, 4000), 0);
+        for (bool done = false; !done;)
+            ck_assert_int_eq(
+                statemachine_restore(m.sm, (struct moment){ 0 }, 0, &(uint64_t){ 1000 }, &done),
+                OK);
+        apply_unlogged(&m, RAFT_MEMBERS, configuration_encode(&first));
+        ck_assert(!statemachine_awaits_revision_jump(m.sm));
+        apply_unlogged(&m, RAFT_DATA, program_of(op_get("k1")));
+        ck_assert_uint_eq(m.result.results[0].left_ms, version == 2 ? 5000 : 1000);
+        machine_fini(&m);
+    }
 }
 
 TEST(after_a_recovery_in_cluster_version_2_all_leases_have_their_full_time_again)

@@ -230,7 +230,7 @@ TEST(a_flipped_bit_in_any_page_header_is_refused_or_harmless)
 
 static const struct recovery_request request = { .name = "node1", .raft_addr = "127.0.0.1:1" };
 
-/* A new log: the entries after the state, then the configuration of one, with the next term. */
+/* A new log: the entries after the state, the configuration of one, and the jump. */
 TEST(recovery_turns_a_node_into_a_single_node_cluster)
 {
     struct recovery before, after;

@@ -64,7 +64,7 @@ bool configs_bootstrapping(const struct node *node)
 uint16_t configs_first_version(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
-    if (!members->bootstrapping || statemachine_timeline(node->sm) != 0)
+    if (!members->bootstrapping)
         return 0;
     uint64_t version = UINT16_MAX;
     for (uint32_t i = 0; i < members->n; i++)
@@ -167,7 +167,7 @@ static void update_peers(struct node *node)
     }
     for (uint32_t i = node->configs->n; i-- > 0;) {
         add_member_peers(node, &node->configs->at[i].configuration);
-        if (node->configs->at[i].index == node->config.identity.recovered_at)
+        if (node->configs->at[i].index <= node->config.identity.recovered_at)
             /* `holdfast recover` wrote this configuration.  Stop here, because earlier
              * configurations list the members of the old cluster. */
             break;

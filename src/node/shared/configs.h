@@ -101,8 +101,8 @@ void configs_installed(struct node *node);
 void configs_log(const struct node *node);
 
 /* Returns the cluster version that a new cluster records in its first log entry: the highest
- * version that all members support.  Returns 0 if the cluster already has a version.  A restored
- * cluster, for example, keeps the version of its backup. */
+ * version that all members support.  A restored cluster does the same, but never goes below the
+ * version of its data.  Returns 0 if the cluster already has its first entry. */
 uint16_t configs_first_version(const struct node *node);
 
 #endif

@@ -5,10 +5,11 @@
  * log is damaged, the state alone is enough.  If the state is damaged, the log alone is enough,
  * provided that it begins at entry 1.  A damaged file is renamed and kept, never deleted.
  *
- * The recovery writes a new log with the kept entries and two new ones.  The first raises the
- * revision to a number chosen by the caller, which should exceed every revision of the old cluster.
- * The second is a configuration with only this node.  The node gets a new id, so nothing that the
- * old cluster recorded about it, such as its removal, still applies.
+ * The recovery writes a new log with the kept entries and two new ones.  The first is a
+ * configuration with only this node, and the highest cluster version that it supports.  The second
+ * raises the revision, by the rules of that version, to a number chosen by the caller, which should
+ * exceed every revision of the old cluster.  The node gets a new id, so nothing that the old
+ * cluster recorded about it, such as its removal, still applies.
  *
  * The recovery takes effect when the new log's data file is renamed into place.  A crash at any
  * point is safe. */
@@ -75,8 +76,6 @@ struct plan {
      * they can still be used. */
     bool has_damaged_meta;
     bool unsupported; /* True if an entry of the old log needs a newer version of this program. */
-    /* The old cluster's version (cluster_version.h).  The new cluster keeps it. */
-    uint64_t cluster_version;
 
     /* `txn` is the LMDB transaction that creates the new log.  `entries` is the new log's database
      * of entries, and `n_rows` counts the rows written so far. */
@@ -184,15 +183,16 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier,
     struct meta_put rows[] = { { "incarnation", "" },
                                { "revision_time_ms", "0" },
                                { "divergence", "" },
-                               { "stamp_ms", "0" } };
-    uint64_t stamp_ms = 0;
+                               { META_STAMP, "0" },
+                               { META_STAMP_INDEX, "0" } };
+    uint64_t stamp_ms = 0, stamp_index = 0;
     found->applied = found->last = verifier->info.index;
     found->applied_term = found->last_term = verifier->info.term;
     found->revision = verifier->info.revision;
     found->keys = verifier->info.keys;
     plan->state_origin = verifier->origin;
-    if (!text_read_number(slice_text(verifier->cluster_version), &plan->cluster_version))
-        plan->cluster_version = 0;
+    if (!text_read_number(slice_text(verifier->cluster_version), &found->cluster_version))
+        found->cluster_version = 0;
     if (!has_fault(found->log_fault.text)) {
         enum err err = identity_check_state(plan->path, &found->identity, why);
         if (err == ERR_CORRUPT)
@@ -202,12 +202,14 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier,
     }
     if (verifier->has_cluster)
         found->identity.cluster = verifier->cluster;
-    enum err err = meta_read(plan->path, STATE_DIRECTORY, rows, 4, why);
+    enum err err = meta_read(plan->path, STATE_DIRECTORY, rows, sizeof rows / sizeof rows[0], why);
     if (err == OK && (!text_read_number(slice_text(rows[3].text), &stamp_ms) ||
+                      !text_read_number(slice_text(rows[4].text), &stamp_index) ||
                       !meta_parse_incarnation(rows[0].text, found->identity.incarnation) ||
                       !text_read_number(slice_text(rows[1].text), &found->last_ms)))
         return storage_fail(why, ERR_CORRUPT, "%.300s/state has a malformed row", plan->path);
-    found->last_ms = max_u64(found->last_ms, stamp_ms);
+    if (stamp_ms != 0 && stamp_index == found->applied)
+        found->last_ms = found->last_entry_ms = stamp_ms;
     found->diverged = rows[2].text[0] != '\0';
     return err;
 }
@@ -224,8 +226,11 @@ static bool accept_entry(void *arg, const struct readonly_entry *entry)
      * histories (Raft paper, §5.3).  None of the log's entries may then be kept. */
     bool is_applied = entry->index == found->applied;
     bool contradicts_state = is_applied && entry->err == OK && record->term != found->applied_term;
-    if (is_applied && !contradicts_state)
+    if (is_applied && !contradicts_state) {
+        if (entry->err == OK)
+            found->last_ms = found->last_entry_ms = record->time_ms;
         return true;
+    }
     if (contradicts_state || entry->err != OK || entry->index != found->last + 1 ||
         record->term < found->last_term) {
         error_text_set(&found->log_fault, "has no usable entry %" PRIu64, found->last + 1);
@@ -236,10 +241,10 @@ static bool accept_entry(void *arg, const struct readonly_entry *entry)
                        : ERR_NOT_FOUND;
     plan->unsupported = err == ERR_FOREIGN;
     if (err == OK)
-        plan->cluster_version = configuration.members.version;
+        found->cluster_version = configuration.members.version;
     found->last = entry->index;
     found->last_term = record->term;
-    found->last_ms = record->time_ms;
+    found->last_ms = found->last_entry_ms = record->time_ms;
     return !plan->unsupported;
 }
 
@@ -381,7 +386,7 @@ static struct blob *encode_configuration(const struct plan *plan)
 {
     const struct identity *identity = &plan->identity;
     struct configuration alone = { .members.n = 1 };
-    alone.members.version = (uint16_t)max_u64(plan->cluster_version, CLUSTER_VERSION_FIRST);
+    alone.members.version = cluster_version_supported();
     alone.members.at[0] = (struct raft_member){
         .id = identity->id, .incarnation = raft_incarnation_of(identity->incarnation), .voter = true
     };
@@ -427,10 +432,11 @@ static bool copy_entry(void *arg, const struct readonly_entry *entry)
 static void append_new(struct plan *plan, raft_term term, enum raft_kind kind, struct blob *payload)
 {
     uint64_t now_ms = clock_wall_ms(), last_ms = plan->found->last_ms;
+    bool knows_outage = plan->found->last_entry_ms != 0;
     bool begins_term = next_index(plan) == plan->found->last + 1;
     bool is_step = begins_term && now_ms + CLOCK_STEP_MS < last_ms;
     /* As in any term's first entry, the outage counts against keys' own times to live. */
-    uint64_t outage_ms = begins_term && last_ms != 0 ? saturating_sub(now_ms, last_ms) : 0;
+    uint64_t outage_ms = begins_term && knows_outage ? saturating_sub(now_ms, last_ms) : 0;
     const struct record record = { .index = next_index(plan),
                                    .term = term,
                                    .kind = kind,
@@ -455,8 +461,8 @@ static void extend_log(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi
     if (found->last > found->applied &&
         readonly_entries(plan->log, found->applied + 1, copy_entry, plan) != OK)
         lmdb_txn_fail(txn, EIO);
-    append_new(plan, term, RAFT_DATA, encode_jump(plan->request->min_revision));
     append_new(plan, term, RAFT_MEMBERS, encode_configuration(plan));
+    append_new(plan, term, RAFT_DATA, encode_jump(plan->request->min_revision));
     meta_of_vote(term, plan->identity.id, rows);
     meta_of_recovery(old_cluster(&found->identity), next_index(plan) - 1, &rows[VOTE_ROWS]);
     for (unsigned i = 0; i < VOTE_ROWS + RECOVERY_ROWS; i++)

@@ -27,6 +27,9 @@ struct recovery {
     uint64_t lost;
     /* The wall-clock time of the newest data that is kept, or 0 if it is unknown. */
     uint64_t last_ms;
+    /* The time stamp of entry `last`, or 0 if it is unknown.  `last_ms` may then be far earlier. */
+    uint64_t last_entry_ms;
+    uint64_t cluster_version; /* Of the old cluster, or 0 if it is unknown. */
     /* What is wrong with the log's file and with the state's file, as a phrase such as "is
      * missing".  The text is empty for an intact file.  The recovery moves a faulty file aside. */
     struct error_text log_fault, state_fault;

@@ -8,10 +8,8 @@
 #include <base/slice.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine_leases.h>
-#include <statemachine/statemachine_members.h>
 #include <storage/readonly.h>
 #include <tools/readonly_walk.h>
-#include <wire/cluster_version.h>
 #include <wire/command/command_result.h>
 
 #include <inttypes.h>
@@ -45,7 +43,8 @@ enum err passed_time_measure(struct statemachine *sm, struct passed_time *out)
 {
     struct due_cursor cursor = { 0 };
     enum err err = OK;
-    *out = (struct passed_time){ .ms = ms_since(statemachine_applied_time_ms(sm)) };
+    uint64_t last_entry_ms = statemachine_applied_time_ms(sm);
+    *out = (struct passed_time){ .is_known = last_entry_ms != 0, .ms = ms_since(last_entry_ms) };
     uint64_t clock_ms = statemachine_lease_clock(sm) + out->ms;
     while (err == OK && !cursor.has_ended)
         err = statemachine_visit_overdue(sm, clock_ms, &cursor, count_key, &out->ended_keys,
@@ -55,6 +54,11 @@ enum err passed_time_measure(struct statemachine *sm, struct passed_time *out)
 
 void passed_time_print(struct passed_time passed)
 {
+    if (!passed.is_known) {
+        puts("the time of the data's last entry is unknown, so the time since then does not count "
+             "against any key's time to live");
+        return;
+    }
     printf("time passed since the data's last entry: %s; that ends %s with a time to live\n",
            PASSED_TEXT(passed.ms), COUNTED(passed.ended_keys, "key"));
 }
@@ -66,7 +70,6 @@ struct recovered {
     struct statemachine *sm;
     enum err err;
     struct passed_time passed;
-    bool restarts_own_leases;
 };
 
 static bool apply_entry(void *arg, const struct readonly_entry *entry, raft_index expected,
@@ -91,11 +94,10 @@ static enum err measure_recovered(void *arg, struct statemachine *sm, bool *done
                             statemachine_applied(sm) + 1, apply_entry);
     if (err != OK || r->err != OK)
         return err != OK ? err : r->err;
-    r->restarts_own_leases = !version_rules(statemachine_version(sm))->jump_spares_own_leases;
     return passed_time_measure(sm, &r->passed);
 }
 
-void passed_time_print_recovered(const char *path, uint64_t last_ms)
+void passed_time_print_recovered(const char *path, uint64_t last_entry_ms)
 {
     struct recovered r = { 0 };
     struct walk state = { 0 };
@@ -105,12 +107,12 @@ void passed_time_print_recovered(const char *path, uint64_t last_ms)
                       walk_statemachine(&state, measure_recovered, &r) == OK;
     readonly_close(r.log);
     readonly_close(state.readonly);
-    r.passed.ms = ms_since(last_ms);
-    if (is_counted && !r.restarts_own_leases)
+    r.passed.is_known = last_entry_ms != 0;
+    r.passed.ms = ms_since(last_entry_ms);
+    if (is_counted || !r.passed.is_known)
         passed_time_print(r.passed);
     else
-        printf("time passed since the data's last entry: %s; %s\n", PASSED_TEXT(r.passed.ms),
-               is_counted ? "keys get their time to live again in full, because the cluster's "
-                            "upgrade is not finalized"
-                          : "that counts against each key's own time to live");
+        printf("time passed since the data's last entry: %s; that counts against each key's own "
+               "time to live\n",
+               PASSED_TEXT(r.passed.ms));
 }

@@ -10,6 +10,7 @@
 #include <statemachine/statemachine.h>
 
 struct passed_time {
+    bool is_known;       /* If false, no time counts. */
     uint64_t ms;         /* From the state's last entry until now. */
     uint64_t ended_keys; /* The keys whose own time to live has run out by now. */
 };
@@ -22,8 +23,8 @@ const char *passed_time_text(uint64_t ms, char out[PASSED_TEXT_MAX]);
 /* Fails only with an error of the store. */
 MUST_CHECK enum err passed_time_measure(struct statemachine *sm, struct passed_time *out);
 void passed_time_print(struct passed_time passed);
-/* Measures and prints for the data directory `path`, which has just been recovered.  `last_ms` is
- * the time of the old cluster's last entry. */
-void passed_time_print_recovered(const char *path, uint64_t last_ms);
+/* Measures and prints for the data directory `path`, which has just been recovered.  The time of
+ * the old cluster's last entry is `last_entry_ms`, or 0 if it is unknown. */
+void passed_time_print_recovered(const char *path, uint64_t last_entry_ms);
 
 #endif

@@ -23,6 +23,7 @@
 #include <tools/recovery/new_cluster.h>
 #include <tools/recovery/passed_time.h>
 #include <tools/tools.h>
+#include <wire/cluster_version.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -129,6 +130,11 @@ static bool confirm(void *arg, const struct recovery *found)
             "If the witness refuses this node, ACKNOWLEDGED WRITES ARE MISSING here: only the\n"
             "node that it waits for has them.  Start that node instead, if its data is intact.\n");
     explain(found);
+    if (found->cluster_version != 0 && found->cluster_version < cluster_version_supported())
+        printf("\nThe cluster version rises from %" PRIu64 " to %u, so older releases can neither "
+               "run nor join\nthe new cluster.  To keep the version, recover with the older "
+               "release.\n",
+               found->cluster_version, cluster_version_supported());
     char backup[BACKUP_ADVICE_MAX];
     const struct raft_position last = { .index = found->last, .term = found->last_term };
     doctor_advise_on_backup(last, dialogue->backup_end, backup);
@@ -262,7 +268,7 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
     if (!recovery.done && !dialogue.confirmed)
         return EXIT_STATUS_USAGE;
     if (!recovery.done)
-        passed_time_print_recovered(path, recovery.last_ms);
+        passed_time_print_recovered(path, recovery.last_entry_ms);
     const char *raft_addr = recovery.identity.raft_addr;
     printf("%s: %s with its previous flags; others join it with\n"
            "--join=%s, members of the old cluster after moving their data aside\n",

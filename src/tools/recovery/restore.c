@@ -33,7 +33,6 @@
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_auth.h>
 #include <statemachine/statemachine_charges.h>
-#include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_members.h>
 #include <statemachine/statemachine_restore.h>
 #include <storage/datadir/data_directory.h>
@@ -44,6 +43,7 @@
 #include <tools/recovery/restore_running.h>
 #include <tools/tools.h>
 #include <wire/checksum.h>
+#include <wire/cluster_version.h>
 #include <wire/command/command_auth.h>
 #include <wire/configuration.h>
 #include <wire/node_identity.h>
@@ -104,10 +104,7 @@ static void choose_identity(struct restore *restore, const struct statemachine *
      * restore gets a new id.  In a larger cluster, each member is restored separately and must
      * compute the same id, so leave the time out. */
     uint64_t salt = restore->config->n_members == 1 ? restore_time_ms : 0;
-    /* Release 0.2.0 restores the keys that have a time to live differently, so its nodes must not
-     * form a cluster with ours. */
-    bool has_expiring_keys = statemachine_next_key_expiry(sm) != UINT64_MAX;
-    uint64_t members_hash = (identity->cluster ^ salt) + has_expiring_keys;
+    uint64_t members_hash = identity->cluster ^ salt;
     uint64_t cluster =
         checksum_of(data_hash, members_hash, source->revision, restore->min_revision);
     identity->cluster = cluster != 0 ? cluster : 1;
@@ -211,6 +208,17 @@ static void print_tokens(const struct statemachine *sm)
     auth_list_clear(&list);
 }
 
+static void print_version(uint16_t version)
+{
+    if (version >= cluster_version_supported())
+        return;
+    printf("The data has cluster version %u.  The new cluster takes the highest version that all\n"
+           "its first nodes support, and older releases then cannot run it.\n",
+           version);
+    if (!version_rules(version)->jump_spares_own_leases)
+        puts("If one of those nodes runs 0.2.0, each key gets its time to live again in full.");
+}
+
 static void print_restored(const struct restore *restore, const char *path)
 {
     const struct backup_source *source = restore->source;
@@ -229,6 +237,7 @@ static void print_restored(const struct restore *restore, const char *path)
     printf("\n  new cluster %016" PRIx64 " of %u: %s\n", config->identity.cluster,
            config->n_members, config->identity.members);
     passed_time_print(restore->passed);
+    print_version(statemachine_version(restore->sm));
     print_tokens(restore->sm);
     if (!restore->is_beside_node)
         puts("Unless this is a test copy, first stop all members of the old cluster.");
