@@ -8,6 +8,7 @@ before-0.2.0-ttl.backup is a backup by the same program, whose keys have a time 
 import base64
 import contextlib
 import json
+import os
 import pathlib
 import re
 import runpy
@@ -18,7 +19,7 @@ import unittest
 from support import disk_faults, ram_disk
 from support.auth import ROOT, root_file
 from support.cluster import PATIENT, TOP, Cluster, ask, main
-from support.commands import backup, failed_start, output_of, restore
+from support.commands import backup, failed_start, output_of, restore, run
 from support.follower import exported
 
 ARCHIVES = sorted(pathlib.Path(__file__).parent.glob("*.tar.xz"))
@@ -225,7 +226,8 @@ class Fixtures(unittest.TestCase):
                     restore(cluster, file, "--min-revision=1")
                     node.start()
                 else:
-                    output_of("recover", "--yes", "--min-revision=1", *node.flags())
+                    late = os.environ | cluster.environment
+                    self.assertEqual(run("recover", "--yes", "--min-revision=1", *node.flags(), env=late).returncode, 0)
                     node.start(*address)
                 self.assertEqual(cluster.wait_leader(), node)
                 self.assertEqual(list(keys_of(node, "?prefix=own/")), ["own/left"])
