@@ -157,7 +157,9 @@ class Package(MachineTest):
         pid = self.machine.show("MainPID", "holdfast")
         self.machine.add_options("http-listen = 0.0.0.0:8001")
         self.machine.paste(upgrade)
-        self.assertEqual(self.machine.show("MainPID", "holdfast"), pid, "a node that could not start again keeps running")
+        self.assertEqual(
+            self.machine.show("MainPID", "holdfast"), pid, "a node that could not start again keeps running"
+        )
         self.machine.paste(f"sudo sed -i /^http-listen/d {CONFIG}")
         self.machine.paste(f"sudo systemctl stop holdfast; {upgrade}")
         self.assertEqual(self.active_units(), ["holdfast-backup.timer", "holdfast-follow.service"])

@@ -256,7 +256,8 @@ TEST(a_follower_redirects_if_asked)
                     "http://10.0.0.2:8001/kv?prefix=x&limit=2");
     expect_redirect(rest_get(&rest, "/kv/a?consistency=lease&redirect=true"),
                     "http://10.0.0.2:8001/kv/a?consistency=lease");
-    expect_redirect(rest_delete(&rest, "/kv?prefix=&redirect"), "http://10.0.0.2:8001/kv?prefix=");
+    expect_redirect(rest_delete(&rest, "/kv?prefix=a&redirect"),
+                    "http://10.0.0.2:8001/kv?prefix=a");
     expect_redirect(
         rest_post(&rest, "/batch?redirect", "{\"operations\":[{\"type\":\"get\",\"key\":\"a\"}]}"),
         "http://10.0.0.2:8001/batch");
