@@ -24,8 +24,10 @@
 #include <statemachine/statemachine_auth.h>
 #include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_reads.h>
+#include <storage/meta_table.h>
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 enum {
@@ -34,6 +36,8 @@ enum {
 };
 /* Times are capped at this value, so that arithmetic on a peer's numbers cannot overflow. */
 #define TIME_MAX_MS (UINT64_C(1) << 50)
+
+static const char DOUBTED_TERM_ROW[] = "doubted_term";
 
 struct cluster_clock {
     int64_t offset_ms;
@@ -49,6 +53,9 @@ struct cluster_clock {
     raft_term last_term;
     /* The offset that a majority's wall clocks had reached at the last check, or INT64_MIN. */
     int64_t majority_low_ms;
+    int64_t majority_high_ms; /* The same for an offset that it had not passed, or INT64_MAX. */
+    /* The term of the last entry if its stamp may be behind the true time, and otherwise 0. */
+    raft_term doubted_term, saved_doubted_term;
     uint64_t stepped_us; /* When the steps in the log last changed, on the monotonic clock. */
     /* The last steps in the log, with at least all that are not applied. */
     struct logged_step {
@@ -160,6 +167,7 @@ static void check(struct node *node, bool is_leader)
     collect_clocks(node, members, clocks);
     struct clock_bounds majority = clock_majority(members, clocks);
     clock->majority_low_ms = majority.low_ms;
+    clock->majority_high_ms = majority.high_ms;
     clock->wanted_step_ms = 0;
     if (clock->term != 0) {
         if (is_leader && majority.is_known)
@@ -286,6 +294,42 @@ static void note_stamp(struct cluster_clock *clock, const struct record *record)
     clock->last_term = record->term;
 }
 
+static raft_term last_stamp_term(const struct node *node)
+{
+    return max_u64(node->cluster_clock->last_term, statemachine_applied_term(node->sm));
+}
+
+/* A leader may stamp with a guess, and its entries do not say so.  So each node doubts the stamps
+ * of a term until one is not behind a majority's wall clocks.  The later ones continue from it. */
+static void note_new_stamp(struct node *node, const struct record *record)
+{
+    struct cluster_clock *clock = node->cluster_clock;
+    if (record->term != last_stamp_term(node))
+        clock->doubted_term = record->term;
+    note_stamp(clock, record);
+    if (offset_of(record->time_ms, node_now(node)) + CLOCK_STEP_MS >= clock->majority_high_ms)
+        clock->doubted_term = 0;
+}
+
+void cluster_clock_on_base(struct node *node)
+{
+    raft_term term = raft_last_position(node->raft).term;
+    if (term != last_stamp_term(node))
+        node->cluster_clock->doubted_term = term;
+}
+
+void cluster_clock_save(struct node *node, struct log_job *job)
+{
+    struct cluster_clock *clock = node->cluster_clock;
+    if (clock->doubted_term == clock->saved_doubted_term)
+        return;
+    clock->saved_doubted_term = clock->doubted_term;
+    job->meta = memory_grow(job->meta, job->n_meta + 1, sizeof *job->meta);
+    struct meta_put *row = &job->meta[job->n_meta++];
+    snprintf(row->key, META_KEY_MAX, "%s", DOUBTED_TERM_ROW);
+    snprintf(row->text, META_TEXT_MAX, "%" PRIu64, clock->doubted_term);
+}
+
 static void add_logged_step(struct node *node, const struct record *record)
 {
     struct cluster_clock *clock = node->cluster_clock;
@@ -324,14 +368,16 @@ static uint64_t certain_gap_ms(const struct node *node, const struct record *rec
 {
     const struct cluster_clock *clock = node->cluster_clock;
     uint64_t until_ms = record_is_step(record) ? record->stepped_from_ms : record->time_ms;
-    if (since_ms == 0)
+    raft_term since_term = last_stamp_term(node);
+    /* From a stamp that is behind, only the clock that made it can measure.  Any other would add an
+     * earlier outage, also for the keys that were put after that outage. */
+    if (since_ms == 0 || (clock->doubted_term == since_term && clock_term != since_term))
         return 0;
     /* The clock has kept running on some node.  It may have been corrected without a step, and does
      * not fit the entries of a later term at all (cluster_clock_fits_state). */
-    raft_term since_term = max_u64(clock->last_term, statemachine_applied_term(node->sm));
     if (clock_term != 0)
         return clock_term < since_term ? 0 : saturating_sub(until_ms, since_ms + CLOCK_STEP_MS);
-    /* The stamp may be a guess.  If a majority of the clocks is right, any majority has one. */
+    /* The new stamp may be a guess.  If a majority of the clocks is right, any majority has one. */
     if (clock->majority_low_ms == INT64_MIN)
         return 0;
     until_ms = min_u64(until_ms, shifted(node_now(node), clock->majority_low_ms));
@@ -367,7 +413,7 @@ uint64_t cluster_clock_stamp(struct node *node, struct record *record)
         clock->last_term != 0 ? clock->last_stamp_ms : statemachine_applied_time_ms(node->sm);
     uint64_t gap_ms =
         clock_term != record->term ? certain_gap_ms(node, record, clock_term, since_ms) : 0;
-    note_stamp(clock, record);
+    note_new_stamp(node, record);
     return gap_ms;
 }
 
@@ -375,7 +421,7 @@ void cluster_clock_on_received(struct node *node, const struct record *record)
 {
     struct cluster_clock *clock = node->cluster_clock;
     uint64_t before_ms = log_steps_ms(node);
-    note_stamp(clock, record);
+    note_new_stamp(node, record);
     while (clock->n_logged > 0 && clock->logged[clock->n_logged - 1].index >= record->index)
         clock->n_logged--; /* The new leader's log lacks that step. */
     if (record_is_step(record))
@@ -422,7 +468,10 @@ void cluster_clock_on_new_state(struct node *node)
 
 void cluster_clock_start(struct node *node)
 {
-    node->cluster_clock = memory_new(sizeof *node->cluster_clock);
+    char text[META_TEXT_MAX];
+    struct cluster_clock *clock = node->cluster_clock = memory_new(sizeof *clock);
+    if (node->log->ops->meta_get(node->log, DOUBTED_TERM_ROW, text) == OK)
+        clock->doubted_term = clock->saved_doubted_term = strtoull(text, NULL, 10);
     cluster_clock_on_new_state(node);
 }
 

@@ -9,6 +9,7 @@
 
 #include <node/shared/node_private.h>
 #include <raft/raft.h>
+#include <storage/log_store.h>
 #include <wire/frame/frame.h>
 #include <wire/log_record.h>
 
@@ -34,6 +35,10 @@ void cluster_clock_on_reply(struct node *node, raft_id from, const struct frame 
 uint64_t cluster_clock_stamp(struct node *node, struct record *record);
 /* Call for each entry that this node appends as a follower. */
 void cluster_clock_on_received(struct node *node, const struct record *record);
+/* Call when this node's log gets a snapshot as its base. */
+void cluster_clock_on_base(struct node *node);
+/* Adds to `job` what a restarted node must know about the stamps that `job` writes. */
+void cluster_clock_save(struct node *node, struct log_job *job);
 
 uint64_t cluster_clock_now(const struct node *node);
 /* Returns false while the clock cannot be compared with the state's times, as after a start. */

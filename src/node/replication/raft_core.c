@@ -162,6 +162,7 @@ static void add_base(struct node *node, struct log_job *job, const struct source
     job->base = u->save.base;
     job->base_term = u->save.base_term;
     lease_clock_on_new_state(node);
+    cluster_clock_on_base(node);
     snprintf(job->meta[0].key, META_KEY_MAX, "install");
     snprintf(job->meta[0].text, META_TEXT_MAX, "%" PRIu64 " %" PRIu64, job->base, job->base_term);
     if (!u->save.keep)
@@ -192,6 +193,8 @@ static struct log_job *prepare_write(struct node *node, const struct source *sou
         add_base(node, job, source);
     if (u->what & RAFT_SAVE_MARK)
         meta_of_mark(raft_last_position(node->raft), &job->meta[0]);
+    if (entries || base)
+        cluster_clock_save(node, job);
     log_writer_accept(node, job);
     return job;
 }

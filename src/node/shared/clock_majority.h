@@ -21,7 +21,8 @@ struct clock_bounds {
 /* Returns the bounds of the voters' median clock, or unknown bounds unless a majority of all voters
  * agrees.  A joint configuration needs both majorities.  `clocks[i]` belongs to members->at[i].
  *
- * Even in unknown bounds, `low_ms` is an offset that a majority has reached, or else INT64_MIN. */
+ * Even in unknown bounds, `low_ms` is an offset that a majority has reached, or else INT64_MIN.
+ * Likewise, `high_ms` is one that a majority has not passed, or else INT64_MAX. */
 struct clock_bounds clock_majority(const struct raft_members *members,
                                    const struct clock_bounds *clocks);
 

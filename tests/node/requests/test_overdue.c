@@ -182,6 +182,48 @@ LOOP_TEST(no_request_sees_a_key_that_has_run_out_during_an_outage, 0, 2 * REQUES
     cluster_free(cluster);
 }
 
+static void restart_after(uint64_t outage_ms, uint32_t n_running, uint32_t n_returning)
+{
+    for (uint32_t i = 0; i < n_running; i++)
+        cluster_crash(cluster, i, 0);
+    cluster_run(cluster, outage_ms);
+    for (uint32_t i = 0; i < n_returning; i++)
+        cluster_restart(cluster, i);
+}
+
+static bool has_key(void)
+{
+    struct op op = request_of(GET, 0);
+    submit((uint32_t)cluster_await_leader(cluster), &op);
+    bool is_seen = has_seen_key(GET, &op);
+    op_clear(&op);
+    return is_seen;
+}
+
+/* One clock stands still during an outage, and the two nodes that return follow it.  In half of the
+ * runs, that clock is corrected before the next start. */
+LOOP_TEST(an_outage_does_not_count_for_a_key_that_was_put_after_it, 0, 16)
+{
+    const uint32_t slow = (uint32_t)_i % 2;
+    start((uint64_t)_i);
+    restart_after(2 * LONG_MS, NODES, 0);
+    cluster_set_clock(cluster, slow, -2 * LONG_MS);
+    restart_after(0, 0, 2);
+    write_now(&(struct kv_op){ KV_SET, .key = slice_text("code/1"), .lease = ++last_lease,
+                               .ttl_ms = LONG_MS },
+              1);
+    restart_after(0, 2, 0);
+    if (_i % 4 >= 2)
+        cluster_set_clock(cluster, slow, 0);
+    restart_after(0, 0, NODES);
+    cluster_run(cluster, 5000);
+    ck_assert(has_key());
+    /* A majority has agreed on the time since, so the next outage counts. */
+    restart_after(LONG_MS, NODES, NODES);
+    ck_assert(!has_key());
+    cluster_free(cluster);
+}
+
 enum { EXPIRING_KEYS = 40 * BATCH, SPREAD_MS = 2000, ALLOWED_MS = 200 };
 
 static struct slice expiring_key(uint64_t n)
