@@ -15,8 +15,9 @@ import runpy
 import struct
 import subprocess
 import time
+import unittest
 
-from support.cluster import HANG_S, PROGRAM, TOP, SharedCluster, ask, holdfast, main
+from support.cluster import HANG_S, PROGRAM, TOP, Cluster, SharedCluster, ask, holdfast, main, wait_for
 from support.commands import backup, run
 
 KEY_MAX, VALUE_MAX = 8192, 1536 * 1024
@@ -364,6 +365,32 @@ class Commands(SharedCluster):
                     self.assertRegex(refused.stdout if words[0] == "doctor" else refused.stderr, f"{file} .*{message}")
                     self.assertTrue(words[0] == "doctor" or refused.stdout == "")
             self.assertEqual(sorted(os.listdir(self.cluster.directory)), before)
+
+
+class WithoutLeader(unittest.TestCase):
+    def test_a_stale_export_does_not_wait_for_a_leader(self):
+        with Cluster(3) as cluster:
+            survivor = cluster.nodes[0]
+            with cluster.client() as db:
+                for batch in range(3):
+                    db.batch([holdfast.op.put(f"{batch}/{i}", "", ttl=3600) for i in range(500)])
+            cluster.wait_applied()
+            # A request that waited for a leader would outlast the test.
+            words = "export", "--consistency=stale", f"--endpoints={survivor.url}", "--timeout=10m"
+
+            def deadlines(exported):
+                self.assertEqual(exported.returncode, 0, exported.stderr)
+                return [json.loads(line)["expires_ms"] for line in exported.stdout.splitlines()[:-1]]
+
+            exact = run(*words)
+            self.assertEqual(exact.stderr, "")
+            for node in cluster.nodes[1:]:
+                node.kill()
+            wait_for("the loss of the leader", lambda: survivor.status()["leader"] is None)
+            late = run(*words)
+            self.assertEqual((len(deadlines(exact)), len(deadlines(late))), (1500, 1500))
+            self.assertGreater(min(deadlines(late)), min(deadlines(exact)))
+            self.assertRegex(late.stderr, "no leader has told the time left for 1,?500 keys")
 
 
 if __name__ == "__main__":

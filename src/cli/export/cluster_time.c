@@ -18,6 +18,7 @@ struct holdfast_result *cluster_time_read(struct cluster_time *time, struct hold
         return result;
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
     time->offset_ms = tree_number(json, "cluster_time_ms", clock_wall_ms()) - clock_boot_ms();
+    time->has_leader = cJSON_IsString(cJSON_GetObjectItemCaseSensitive(json, "leader"));
     cJSON_Delete(json);
     holdfast_result_free(result);
     return NULL;

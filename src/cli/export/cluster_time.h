@@ -7,6 +7,7 @@
 
 struct cluster_time {
     uint64_t offset_ms; /* From this machine's monotonic clock, modulo 2^64.  0 until it is read. */
+    bool has_leader;    /* The node that told the time knew a leader. */
 };
 
 /* Asks a node for the time, unless it is known.  Returns the result of a request that has failed,

@@ -63,13 +63,25 @@ static void warn_of_unknown_ttls(uint64_t n_keys)
             COUNTED(n_keys, "key"), LEASE_TTL_UNKNOWN_MS / 1000);
 }
 
+static void warn_of_unknown_deadlines(uint64_t n_keys)
+{
+    if (n_keys == 0)
+        return;
+    progress_line_clear();
+    fprintf(stderr,
+            "holdfast: no leader has told the time left for %s; the export gives such keys their "
+            "time to live again in full\n",
+            COUNTED(n_keys, "key"));
+}
+
 /* ---- from a cluster */
 
 struct cluster_export {
     struct session *session;
     struct export_writer *writer;
     struct cluster_time time;
-    uint64_t unknown_ttls;
+    uint64_t unknown_ttls, unknown_deadlines;
+    bool has_lost_leader;
 };
 
 static bool has_own_ttl(const struct holdfast_kv *kv)
@@ -98,6 +110,8 @@ static void write_kv(struct cluster_export *export, const struct holdfast_kv *kv
         item.expires_ms =
             cluster_time_now(&export->time) + (now->left_ms != 0 ? now->left_ms : item.ttl_ms);
     export->unknown_ttls += expiry->lease_ttl_unknown && !has_just_ended;
+    export->unknown_deadlines +=
+        !has_just_ended && has_own_ttl(expiry) && !expiry->lease_ttl_unknown && now->left_ms == 0;
     export_write_item(export->writer, &item);
 }
 
@@ -115,9 +129,16 @@ static struct holdfast_result *write_alone(struct cluster_export *export,
     return NULL;
 }
 
+/* Only a leader can say how long a key has left, and a stale export must not wait for one. */
+static bool goes_without_leader(const struct cluster_export *export)
+{
+    return export->session->call.consistency == HOLDFAST_STALE &&
+           (!export->time.has_leader || export->has_lost_leader);
+}
+
 /* A list does not say how long a key has left, so one batch asks that for the whole page.  Returns
- * NULL if no key of the page has its own time to live. */
-static struct holdfast_result *ask_time_left(struct holdfast *db,
+ * NULL if there is nothing to ask, or no leader. */
+static struct holdfast_result *ask_time_left(struct cluster_export *export,
                                              const struct holdfast_result *page,
                                              const struct holdfast_call *call)
 {
@@ -126,30 +147,38 @@ static struct holdfast_result *ask_time_left(struct holdfast *db,
     for (size_t i = 0; i < page->n_kvs; i++)
         if (has_own_ttl(&page->kvs[i]))
             gets[n++] = (struct holdfast_op){ .type = HOLDFAST_OP_GET, .key = page->kvs[i].key };
-    struct holdfast_result *result = n > 0 ? holdfast_batch(db, gets, n, call) : NULL;
+    struct holdfast_result *result = n > 0 && !goes_without_leader(export)
+                                         ? holdfast_batch(export->session->db, gets, n, call)
+                                         : NULL;
     free(gets);
+    if (result != NULL && result->error != HOLDFAST_OK && result->error != HOLDFAST_TOO_LARGE)
+        export->has_lost_leader = true;
     return result;
 }
 
 static struct holdfast_result *write_page(struct cluster_export *export,
                                           const struct holdfast_result *page)
 {
-    struct holdfast *db = export->session->db;
     struct holdfast_call call = export->session->call;
+    struct holdfast_result *failure = NULL;
     call.at = NULL;
-    struct holdfast_result *left = ask_time_left(db, page, &call), *failure = NULL;
+    for (size_t i = 0; failure == NULL && i < page->n_kvs; i++)
+        if (has_own_ttl(&page->kvs[i]) || page->kvs[i].lease_ttl_unknown)
+            failure = cluster_time_read(&export->time, export->session->db, &call);
+    if (failure != NULL)
+        return failure;
+    struct holdfast_result *left = ask_time_left(export, page, &call);
     size_t n_answers = left != NULL && left->error == HOLDFAST_OK ? left->n_ops : 0, next = 0;
     for (size_t i = 0; failure == NULL && i < page->n_kvs; i++) {
         const struct holdfast_kv *kv = &page->kvs[i];
         if (!has_own_ttl(kv) && !kv->lease_ttl_unknown) {
             write_kv(export, kv, NULL);
-            continue;
-        }
-        failure = cluster_time_read(&export->time, db, &call);
-        if (failure == NULL && has_own_ttl(kv) && next < n_answers) {
+        } else if (has_own_ttl(kv) && next < n_answers) {
             const struct holdfast_op_result *answer = &left->ops[next++];
             write_kv(export, kv, answer->ok ? &answer->kv : NULL);
-        } else if (failure == NULL) {
+        } else if (!kv->lease_ttl_unknown && goes_without_leader(export)) {
+            write_kv(export, kv, kv);
+        } else {
             failure = write_alone(export, kv, &call);
         }
     }
@@ -191,6 +220,7 @@ static int export_cluster(struct session *session, struct holdfast_range range,
     } while (end_page(writer) && cursor != NULL);
     blob_unref(cursor);
     warn_of_unknown_ttls(export.unknown_ttls);
+    warn_of_unknown_deadlines(export.unknown_deadlines);
     return COMMAND_OK;
 }
 
