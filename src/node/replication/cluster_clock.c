@@ -14,6 +14,7 @@
 
 #include <base/arithmetic.h>
 #include <base/blob.h>
+#include <base/err.h>
 #include <base/log.h>
 #include <base/slice.h>
 #include <node/log/log_writer.h>

@@ -5,6 +5,7 @@
 
 #include <base/limits.h>
 #include <statemachine/statemachine.h>
+#include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_reads.h>
 #include <wire/command/command_program.h>
 
@@ -76,6 +77,8 @@ enum request {
     COUNT,
     LATER_PAGE,
     DEFERRED_RANGE,
+    RANGE_IN_WRITE,
+    PREVIOUS_KEYS,
     LEASE_KEYS,
     TIME_LEFT,
     REQUESTS
@@ -107,6 +110,12 @@ static struct op request_of(enum request request, uint64_t lease)
     if (request == KEEPALIVE || request == TIME_LEFT)
         return (struct op){ .type = OP_KEEPALIVE,
                             .keepalive = { .lease = lease, .query_only = request == TIME_LEFT } };
+    if (request == RANGE_IN_WRITE)
+        return write_of((struct kv_op[]){ ops[DEFERRED_RANGE], { KV_SET, .key = slice_text("w") } },
+                        2);
+    if (request == PREVIOUS_KEYS)
+        return write_of(
+            (struct kv_op[]){ ops[DEFERRED_RANGE], { KV_DELETE, SCOPE_PREFIX, .key = prefix } }, 2);
     if (request == GUARD)
         return (
             struct op){ .type = OP_WRITE,
@@ -138,7 +147,9 @@ static bool has_seen_key(enum request request, struct op *op)
         return op->list.page.n > 0;
     if (request == LATER_PAGE)
         return has_key_at(kv_view_at(op->read.seen_revision));
-    if (request == DEFERRED_RANGE)
+    if (request == PREVIOUS_KEYS)
+        return op->write.result->results[1].deleted > 0;
+    if (request == DEFERRED_RANGE || request == RANGE_IN_WRITE)
         return has_key_at(op->write.result->results->view);
     if (request == LEASE_KEYS)
         return op->lease.found;
@@ -250,15 +261,16 @@ static void start_expiring(void)
     cluster_run(cluster, first_due_ms + SPREAD_MS / 4 - cluster_now(cluster));
 }
 
-LOOP_TEST(a_range_in_which_keys_expire_all_the_time_can_be_read, 0, 4)
+LOOP_TEST(a_range_in_which_keys_expire_all_the_time_can_be_read, 0, 5)
 {
-    static const enum request requests[] = { LIST, POP, GUARD, COUNT };
+    static const enum request requests[] = { LIST, POP, GUARD, COUNT, PREVIOUS_KEYS };
     start_expiring();
     for (uint32_t node = 0; node < NODES; node++) {
         uint64_t began_ms = cluster_now(cluster);
         struct op op = request_of(requests[_i], 0);
         submit(node, &op);
-        ck_assert(has_seen_key(requests[_i], &op));
+        bool is_emptied = requests[_i] == PREVIOUS_KEYS && node > 0;
+        ck_assert(has_seen_key(requests[_i], &op) != is_emptied);
         ck_assert_uint_le(cluster_now(cluster) - began_ms, ALLOWED_MS);
         op_clear(&op);
     }
@@ -312,6 +324,25 @@ TEST(an_overdue_key_elsewhere_does_not_make_a_count_expensive)
     cluster_hold_disk(cluster, 0, true);
     cluster_run(cluster, 2 * TTL_MS);
     ck_assert_uint_lt(work_of_count(sm), first / 5);
+    cluster_free(cluster);
+}
+
+TEST(an_overdue_key_elsewhere_does_not_hold_back_a_write_with_a_range)
+{
+    struct kv_op keys[BATCH];
+    start(1);
+    for (int batch = 0; batch < 24; batch++) {
+        for (int i = 0; i < BATCH; i++)
+            keys[i] = append_to("others/", TTL_MS);
+        write_now(keys, BATCH);
+    }
+    restart_after(2 * TTL_MS, NODES, NODES);
+    struct op op = request_of(RANGE_IN_WRITE, 0);
+    submit(0, &op);
+    ck_assert_int_eq(await(&op), OK);
+    struct statemachine *sm = node_statemachine(cluster_node(cluster, 0));
+    ck_assert_uint_ne(statemachine_next_key_expiry(sm), UINT64_MAX);
+    op_clear(&op);
     cluster_free(cluster);
 }
 

@@ -29,6 +29,7 @@
 #include <node/health/serving.h>
 #include <node/log/log_writer.h>
 #include <node/op_list.h>
+#include <node/replication/lease_clock.h>
 #include <node/replication/outbox.h>
 #include <node/replication/raft_core.h>
 #include <node/requests/access.h>
@@ -65,11 +66,12 @@ enum {
  *
  *   GATHERING      ordinary writes that are ready for the leader's next batch
  *   NO_SPACE       writes that wait until a majority has disk space for them
+ *   OVERDUE        writes that must not begin while a key in one of their ranges is overdue
  *   NOT_ADMITTED   writes that await the leader's checks in admit(), or forwarding by a follower
  *   KEEPALIVES     lease keepalives, which the leader answers without a log entry (leases.c)
  *
  * Writes that are expensive to apply have separate queues, in struct writes. */
-enum { GATHERING, NO_SPACE, NOT_ADMITTED, KEEPALIVES, QUEUES };
+enum { GATHERING, NO_SPACE, OVERDUE, NOT_ADMITTED, KEEPALIVES, QUEUES };
 
 struct writes {
     struct op_list queues[QUEUES];
@@ -247,6 +249,20 @@ static void classify_cost(struct op *op, const struct command *command)
         op->write.cost = MODERATELY_EXPENSIVE;
 }
 
+/* A deferred range is read after its entry is applied, when it is too late to fail with
+ * ERR_OVERDUE. So the leader searches the overdue keys beforehand, as a read does (queries.c).  A
+ * new leader knows those keys only once it has applied an entry of its term. */
+static bool needs_overdue_search(const struct node *node, const struct op *op,
+                                 const struct command *command)
+{
+    bool has_range = false;
+    for (uint32_t i = 0; command->type == COMMAND_PROGRAM && i < command->n; i++)
+        has_range = has_range || (command->ops[i].deferrable && command->ops[i].scope != SCOPE_KEY);
+    return has_range && !op->read.due.has_ended &&
+           (statemachine_applied_term(node->sm) != node->term ||
+            statemachine_next_key_expiry(node->sm) <= lease_clock_at(node, node_now(node)));
+}
+
 /* Checks a write on the leader.  Every write passes through here before it is proposed, including
  * one that this node queued before it became the leader.
  *
@@ -268,6 +284,10 @@ static void admit(struct node *node, struct op *op, bool has_waited)
         return;
     }
     bool permitted = statemachine_permits(node->sm, &command);
+    if (permitted && needs_overdue_search(node, op, &command)) {
+        TAILQ_INSERT_TAIL(&w->queues[OVERDUE], op, link);
+        return;
+    }
     /* Identify the client by its token's id (`command.as`), if it has one.  Writes that are slow to
      * apply are later scheduled round-robin by `op->client`.  One token thus gets one share,
      * whichever nodes its writes came through. */
@@ -313,6 +333,8 @@ void writes_submit(struct node *node, struct op *op)
     op->write.space_err = ERR_NO_SPACE;
     op->write.cost = NOT_EXPENSIVE;
     op->write.met_overdue_ms = 0;
+    op->read.lease_clock_ms = 0;
+    op->read.due = (struct due_cursor){ 0 };
     op->write.is_admitted = false;
     node->n_writes++;
     node->writes_bytes += op->write.command->size;
@@ -582,17 +604,42 @@ static void admit_as_space_allows(struct node *node)
     }
 }
 
+/* Admits each write whose ranges have no key left that was overdue when its search began. */
+static void admit_as_keys_expire(struct node *node)
+{
+    struct op_list *waiting = &node->writes->queues[OVERDUE];
+    if (TAILQ_EMPTY(waiting) || statemachine_applied_term(node->sm) != node->term ||
+        statemachine_is_applying(node->sm))
+        return;
+    while (!TAILQ_EMPTY(waiting) && node_spend(node, WORK_ADMISSION)) {
+        struct op *op = TAILQ_FIRST(waiting);
+        if (op->read.lease_clock_ms == 0)
+            op->read.lease_clock_ms = lease_clock_at(node, node_now(node));
+        enum err err =
+            statemachine_refuse_overdue_in_txn(node->sm, op->read.lease_clock_ms, &op->read.due,
+                                               blob_slice(op->write.command), &node->work);
+        if (err == ERR_OVERDUE)
+            return;
+        if (err != OK)
+            done(node, op_list_pop(waiting), err, OUTCOME_NOT_APPLIED);
+        else if (op->read.due.has_ended)
+            admit(node, op_list_pop(waiting), false);
+    }
+}
+
 static void run_as_leader(struct node *node)
 {
     struct op_list *waiting = &node->writes->queues[NOT_ADMITTED];
     while (!TAILQ_EMPTY(waiting) && node_spend(node, WORK_ADMISSION))
         admit(node, op_list_pop(waiting), false);
+    admit_as_keys_expire(node);
     admit_as_space_allows(node);
     if (node->modes.stopping) {
         /* A write that waits for disk space needs a log entry that raises the cluster's limit on
          * disk usage.  A leader that is shutting down proposes no such entry, so refuse those
-         * writes.  Also refuse the writes that are expensive to apply, because they would delay the
-         * transfer of leadership. */
+         * writes.  Also refuse the writes that wait for expiry or are expensive to apply, because
+         * they would delay the transfer of leadership. */
+        refuse_queue(node, OVERDUE, ERR_SHUTTING_DOWN);
         refuse_queue(node, NO_SPACE, ERR_SHUTTING_DOWN);
         refuse_expensive(node, ERR_SHUTTING_DOWN);
     } else {
@@ -775,6 +822,8 @@ void writes_applied(struct node *node, const struct record *record,
     resolve_proposed(node, (struct raft_position){ record->index, record->term }, result);
     complete_forwarded(node, record, result);
     resolve_forwarded(node, record->term);
+    if (!TAILQ_EMPTY(&w->queues[OVERDUE]))
+        node_wake(node);
     if (record->index + w->groups.size == w->expensive[MODERATELY_EXPENSIVE].index)
         w->group_earliest_start_us = node_now_us(node);
     /* If `record` is the last proposed write of an expensive class, start the pause before the next
