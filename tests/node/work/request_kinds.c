@@ -259,7 +259,11 @@ static void revert(struct draw *draw, struct request *request)
 
 static void undo(struct draw *draw, struct request *request)
 {
-    struct kv_op operation = { KV_REVERT, SCOPE_PREFIX, ALL_KEYS, .as_of = draw->data->past };
+    /* It undoes the revision after `as_of`, which must exist. */
+    const struct dataset *data = draw->data;
+    bool has_later_revision = data->shape->rewrites > 0 || data->shape->n_deleted > 0;
+    struct kv_op operation = { KV_REVERT, SCOPE_PREFIX, ALL_KEYS,
+                               .as_of = has_later_revision ? data->past : data->past - 1 };
     operation.undo = true;
     operation.dry_run = draw_flag(draw, "dry_run");
     request_repeat(request, operation, 1);
