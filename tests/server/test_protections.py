@@ -246,6 +246,20 @@ class Peers(Protections):
         node.stop()
         self.assert_refused(node, [*self.auth, "--peers="], "holdfast keygen cluster.key")
 
+    def test_the_advice_adds_a_cluster_key_to_a_running_cluster(self):
+        cluster = self.prepare(3)
+        for node in cluster.nodes:
+            node.start(*self.auth, "--insecure")
+        cluster.wait_ready()
+        first_round = "--optional=peer-tls", "--insecure"
+        self.assertIn(" ".join(first_round), self.check(cluster.nodes[0], *self.auth).stderr)
+        halfway = self.check(cluster.nodes[0], *self.auth, self.key, first_round[0])
+        self.assertIn("add --insecure while peer-tls is optional", halfway.stderr)
+        for flags in first_round, ():
+            for node in cluster.nodes:
+                self.restart(cluster, node, *self.auth, *flags)
+                self.assertEqual(node.put("key", b"value").status, 200)
+
 
 class ClientPort(Protections):
     """These tests only check options, and open no port."""

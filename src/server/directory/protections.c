@@ -205,9 +205,12 @@ bool protections_check(const struct options *options, struct protected_data data
         return true;
     return reject(why,
                   "any user of this machine could pose as a node and read all data, in spite of "
-                  "--auth: %s; or, if all users are trusted, add --insecure",
+                  "--auth: %s",
                   options->optional.peer_tls
-                      ? "remove peer-tls from --optional"
+                      ? "add --insecure while peer-tls is optional; when all nodes have the key, "
+                        "restart each without --optional=peer-tls and --insecure"
                       : "create a key (holdfast keygen cluster.key), and give all nodes "
-                        "--cluster-key-file=cluster.key");
+                        "--cluster-key-file=cluster.key; in a running cluster, first restart each "
+                        "node with the key and --optional=peer-tls --insecure, then each without "
+                        "these two flags; or, if all users are trusted, add --insecure");
 }
