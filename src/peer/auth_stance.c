@@ -56,8 +56,9 @@ bool auth_stance_matches(const struct endpoint *endpoint, struct http_request *r
         strcmp(theirs, is_open ? REQUIRED : OPEN) != 0)
         return true;
     refusal_set(refusal, REFUSED_OTHER,
-                "the node at %.80s %s: give --auth to all nodes or to none; in a running cluster, "
-                "begin with --auth --optional=auth",
+                "the node at %.80s %s: give --auth to all nodes or to none, or else "
+                "--tls-client-required; in a running cluster, begin with --optional=auth or "
+                "--optional=client-tls",
                 endpoint->raft_addr,
                 is_open ? "serves clients without authentication"
                         : "requires authentication of clients");

@@ -10,7 +10,6 @@
 
 /* Returns the HTTP header line for this node's greetings, with its CRLF, or "". */
 const char *auth_stance_greeting(const struct endpoint *endpoint);
-enum auth_stance auth_stance_of(struct http_request *request);
 /* Returns false, and fills `refusal`, if the stances of `request` and this node conflict. */
 bool auth_stance_matches(const struct endpoint *endpoint, struct http_request *request,
                          struct refusal *refusal);

@@ -45,8 +45,8 @@ struct link_failure {
 
 /* Says whether a node's flags require authentication of its clients.  Two nodes with opposite
  * stances refuse each other, because the open one would serve the other's data to everyone.  They
- * do not after `etcdctl auth enable`, which protects all nodes whatever their flags.  A node with
- * --optional=auth states neither, so that a running cluster can change over. */
+ * do not after `etcdctl auth enable`, which protects all nodes whatever their flags.  A node that
+ * is open only because of --optional states neither, so that a running cluster can change over. */
 enum auth_stance {
     AUTH_STANCE_UNSTATED,
     AUTH_STANCE_REQUIRED,
@@ -135,13 +135,15 @@ struct network_stats {
  * nonce in this HTTP header of the new connection, so that A recognizes the connection. */
 #define NONCE_HEADER "Holdfast-Nonce"
 
+struct http_request;
+
 #define AUTH_STANCE_HEADER "Holdfast-Auth"
 /* Returns the HTTP header line that states `stance`, with its CRLF, or "". */
 const char *auth_stance_header(enum auth_stance stance);
+enum auth_stance auth_stance_of(struct http_request *request);
 
 struct event_base;
 struct tls;
-struct http_request;
 
 struct transport_config {
     /* The host:port to listen on.  If it is NULL, the transport listens on its advertised address,

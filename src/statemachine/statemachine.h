@@ -189,7 +189,11 @@ uint64_t statemachine_last_backup_ms(const struct statemachine *sm);
  * include the bits, so that a restored node can notice if it is started with weaker settings
  * (src/server/directory/protections.c).  The bits are not replicated, and are not part of the
  * state's digest. */
-enum recorded_protection { PROTECTED_BY_AUTH = 1, PROTECTED_BY_PEER_TLS = 2 };
+enum recorded_protection {
+    PROTECTED_BY_AUTH = 1,
+    PROTECTED_BY_PEER_TLS = 2,
+    PROTECTED_BY_CLIENT_CERT = 4, /* Release 0.2.0 ignores this bit. */
+};
 uint64_t statemachine_protections(const struct statemachine *sm);
 /* Sets the recorded security settings, as bits of enum recorded_protection.  The bits are saved
  * whenever the state is next flushed to disk.  This call does not cause a flush. */

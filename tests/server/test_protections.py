@@ -5,6 +5,7 @@ import pathlib
 import re
 import shlex
 import shutil
+import ssl
 import subprocess
 import unittest
 
@@ -35,6 +36,32 @@ class Protections(unittest.TestCase):
             node.start(*self.auth, self.key)
         return cluster.wait_ready()
 
+    def prepare_certificates(self, cluster):
+        """Sets the flags self.tls, self.required and self.client, and makes the tests' client use a certificate."""
+        for words in "init", "issue node 127.0.0.1":
+            cluster.make("cert", *words.split())
+        ca, cert, key = (cluster.path(name) for name in ("ca.crt", "node.crt", "node.key"))
+        self.tls = f"--tls-cert={cert}", f"--tls-key={key}"
+        self.required = *self.tls, f"--tls-client-ca={ca}", "--tls-client-required"
+        self.client = f"--cacert={ca}", f"--cert={cert}", f"--key={key}"
+        cluster.tls = ssl.create_default_context(cafile=ca)
+        cluster.tls.load_cert_chain(cert, key)
+
+    def start_and_enable_auth(self, n):
+        cluster = self.prepare(n)
+        for node in cluster.nodes:
+            node.start(self.key, self.auth[1])
+        leader = cluster.wait_ready()
+        add_user(leader, b"root")
+        call(leader, "AuthEnable")
+        cluster.wait_applied()
+        return cluster
+
+    def restart(self, cluster, node, *flags):
+        node.stop()
+        node.start(self.key, *flags)
+        cluster.wait_ready()
+
     def check(self, node, *flags):
         return run("server", *node.flags(), *flags, "--check")
 
@@ -60,6 +87,29 @@ class Record(Protections):
             self.assert_refused(node, [self.key], "start the node with --auth")
             self.assert_refused(node, [self.key, "--insecure"], "start the node with --auth")
             self.assert_refused(node, [*self.auth, "--insecure"], "start the node with --cluster-key-file")
+
+    def test_required_client_certificates_are_recorded(self):
+        cluster = self.prepare(1)
+        self.prepare_certificates(cluster)
+        node = cluster.nodes[0].start(*self.required, self.key)
+        cluster.wait_ready()
+        node.kill()
+        for flags in [], ["--insecure"], self.tls, [*self.tls, "--optional=client-tls"]:
+            self.assert_refused(node, [self.key, *flags], "start the node with --tls-client-required")
+        self.assert_refused(node, self.required, "start the node with --cluster-key-file")
+        self.assert_refused(node, [*self.required, *self.auth, "--optional=auth"], "with --cluster-key-file")
+        self.assertEqual(self.check(node, self.key, *self.auth).returncode, 0)
+        node.start(*self.required, self.key, "--optional=client-tls")
+        cluster.wait_ready()
+        node.kill()
+        self.assertEqual(self.check(node).returncode, 0)
+
+    def test_client_certificates_do_not_replace_the_roles_of_auth(self):
+        cluster = self.prepare(1)
+        node = self.start_protected(cluster)
+        node.kill()
+        self.prepare_certificates(cluster)
+        self.assert_refused(node, [self.key, *self.required], "start the node with --auth")
 
     def test_the_record_needs_no_flush_of_the_state(self):
         cluster = self.prepare(1)
@@ -145,6 +195,28 @@ class Peers(Protections):
         cluster.wait_ready()
         self.assert_join_is_refused(cluster, [self.key, *self.auth], "serves clients without authentication")
 
+    def test_a_cluster_with_required_client_certificates_admits_no_open_node(self):
+        cluster = self.prepare(1)
+        self.prepare_certificates(cluster)
+        cluster.nodes[0].start(self.key, *self.required)
+        cluster.wait_ready()
+        for flags in [], self.tls:
+            self.assert_join_is_refused(cluster, [self.key, *flags], "requires authentication of clients")
+        cluster.nodes.append(Joiner(cluster, "second").start(self.key, *self.tls, *self.auth))
+        wait_members(cluster, ["node1", "second"])
+
+    def test_a_running_cluster_turns_client_certificates_on_and_off(self):
+        cluster = self.prepare(2)
+        self.prepare_certificates(cluster)
+        for node in cluster.nodes:
+            node.start(self.key, *self.tls)
+        cluster.wait_ready()
+        optional = *self.required, "--optional=client-tls"
+        for flags in optional, self.required, optional, self.tls:
+            for node in cluster.nodes:
+                self.restart(cluster, node, *flags)
+                self.assertEqual(node.put("key", b"value").status, 200)
+
     def test_first_members_form_no_cluster_while_one_lacks_auth(self):
         cluster = self.prepare(3)
         *protected, careless = cluster.nodes
@@ -174,21 +246,6 @@ class Peers(Protections):
         self.assertNotEqual(node.get("secret", "?consistency=stale&timeout=100ms").status, 200)
         self.assertEqual(node.put("key", b"value", "?timeout=100ms").status, 503)
         self.assertIn(MISMATCH, run("doctor", f"--endpoints={leader.url}", f"--token-file={root_file(cluster)}").stdout)
-
-    def start_and_enable_auth(self, n):
-        cluster = self.prepare(n)
-        for node in cluster.nodes:
-            node.start(self.key, self.auth[1])
-        leader = cluster.wait_ready()
-        add_user(leader, b"root")
-        call(leader, "AuthEnable")
-        cluster.wait_applied()
-        return cluster
-
-    def restart(self, cluster, node, *flags):
-        node.stop()
-        node.start(self.key, *flags)
-        cluster.wait_ready()
 
     def wait_disable_says(self, node, text):
         """Each member has to connect to `node` first."""
@@ -267,10 +324,8 @@ class ClientPort(Protections):
     def test_a_port_that_other_machines_can_reach_needs_a_protection(self):
         cluster = self.prepare(1)
         node = cluster.nodes[0]
-        for words in "init", "issue node 127.0.0.1":
-            cluster.make("cert", *words.split())
-        tls = f"--tls-cert={cluster.path('node.crt')}", f"--tls-key={cluster.path('node.key')}"
-        required = *tls, f"--tls-client-ca={cluster.path('ca.crt')}", "--tls-client-required"
+        self.prepare_certificates(cluster)
+        tls, required = self.tls, self.required
         behind_proxy = "--http-addr=192.0.2.1:1", "--http-listen=127.0.0.1:1"
         for port in ["--http-listen=0.0.0.0:1"], ["--http-listen=127.0.0.1:1,[::]:2"], behind_proxy:
             for flags, status in (

@@ -1,9 +1,10 @@
 /* protections.c - keeps a node from serving protected data to everyone because a flag is missing.
  *
- * Client authentication (--auth) and TLS between nodes are options of a node, but one node that
- * lacks them opens the whole cluster.  So a node records which of them it requires, and each start
- * checks the options against that record.  Only --optional gives up a recorded protection.
- * --insecure does not, because many nodes always need it, such as those behind a proxy for TLS.
+ * Client authentication (--auth or --tls-client-required) and TLS between nodes are options of a
+ * node, but one node that lacks them opens the whole cluster.  So a node records which of them it
+ * requires, and each start checks the options against that record.  Only --optional gives up a
+ * recorded protection.  --insecure does not, because many nodes always need it, such as those
+ * behind a proxy for TLS.
  *
  * The record is a row of the log, which is written before any entry of this run, and which a
  * witness and a node with a damaged state have too.  The state gets a copy with each flush, for
@@ -130,67 +131,96 @@ void protections_record(const struct options *options, struct node *node, struct
 
 /* ---- the rules */
 
+/* Each of these protections keeps anonymous clients out. */
+static const uint64_t CLIENT_PROTECTIONS = PROTECTED_BY_AUTH | PROTECTED_BY_CLIENT_CERT;
+
 uint64_t protections_required(const struct options *options)
 {
     bool has_peer_tls = options->cluster_key_file[0] != '\0' || options->peer_cert[0] != '\0';
     uint64_t required = 0;
     if (options->auth && !options->optional.auth)
         required |= PROTECTED_BY_AUTH;
+    if (options->tls_client_required && !options->optional.client_tls)
+        required |= PROTECTED_BY_CLIENT_CERT;
     if (has_peer_tls && !options->optional.peer_tls)
         required |= PROTECTED_BY_PEER_TLS;
     return required;
 }
 
+static bool authenticates_clients(const struct options *options)
+{
+    return (protections_required(options) & CLIENT_PROTECTIONS) != 0;
+}
+
+/* Returns true if only --optional lets anonymous clients in. */
+static bool is_open_on_purpose(const struct options *options)
+{
+    return (options->auth || options->tls_client_required) && !authenticates_clients(options);
+}
+
 uint64_t protections_covered(const struct options *options)
 {
+    uint64_t covered = protections_required(options);
+    /* --auth replaces required certificates.  The reverse would give each holder of a certificate
+     * full access, whatever its roles. */
+    if (options->auth)
+        covered |= CLIENT_PROTECTIONS;
+    if (options->tls_client_required)
+        covered |= PROTECTED_BY_CLIENT_CERT;
     /* Data that every client may read needs no protection on the raft port. */
-    if (options->optional.auth)
-        return PROTECTED_BY_AUTH | PROTECTED_BY_PEER_TLS;
-    return protections_required(options) |
-           (options->optional.peer_tls ? PROTECTED_BY_PEER_TLS : 0U);
+    if (options->optional.peer_tls || is_open_on_purpose(options))
+        covered |= PROTECTED_BY_PEER_TLS;
+    return covered;
 }
 
 uint64_t protections_lacking(uint64_t covered, struct protected_data data)
 {
     uint64_t missing = data.recorded & ~covered;
-    /* After `etcdctl auth enable`, the data is protected without the flag --auth. */
+    /* After `etcdctl auth enable`, the data is protected without any flag for clients. */
     if (data.state_requires_auth)
         return missing & PROTECTED_BY_PEER_TLS;
     /* Without peer TLS, anyone who can reach the raft port can fetch the whole state, and so bypass
      * authentication. */
-    return (data.recorded & PROTECTED_BY_AUTH) != 0 ? missing : 0;
+    return (data.recorded & CLIENT_PROTECTIONS) != 0 ? missing : 0;
 }
 
 bool protections_forbid_peers(const struct options *options)
 {
-    return protections_required(options) == PROTECTED_BY_AUTH && !options->insecure;
+    uint64_t required = protections_required(options);
+    return (required & PROTECTED_BY_AUTH) != 0 && (required & PROTECTED_BY_PEER_TLS) == 0 &&
+           !options->insecure;
 }
 
 enum auth_stance protections_stance(const struct options *options)
 {
     /* A witness has no data. */
-    if (options->witness || options->optional.auth)
+    if (options->witness || is_open_on_purpose(options))
         return AUTH_STANCE_UNSTATED;
-    return options->auth ? AUTH_STANCE_REQUIRED : AUTH_STANCE_OPEN;
+    return authenticates_clients(options) ? AUTH_STANCE_REQUIRED : AUTH_STANCE_OPEN;
 }
 
 static bool refuse_lacking(uint64_t lacking, struct error_text *why)
 {
-    bool lacks_auth = (lacking & PROTECTED_BY_AUTH) != 0;
+    const char *for_clients = "", *to_give_up = "that key and --optional=peer-tls";
     bool lacks_peer_tls = (lacking & PROTECTED_BY_PEER_TLS) != 0;
+    if ((lacking & PROTECTED_BY_AUTH) != 0) {
+        for_clients = " --auth --root-token-file=root.token (for a new token: umask 077; holdfast "
+                      "keygen > root.token)";
+        to_give_up = "--auth --optional=auth";
+    } else if ((lacking & PROTECTED_BY_CLIENT_CERT) != 0) {
+        for_clients = " --tls-client-required and its TLS files, or with --auth";
+        to_give_up = "--tls-client-required --optional=client-tls";
+    }
     return reject(
         why,
         "this data comes from a cluster that requires authentication, and with these flags anyone "
         "who reaches this node could read it: start the node with%s%s%s; or, to give up that "
         "protection, start it once with %s",
-        lacks_auth ? " --auth --root-token-file=root.token (for a new token: umask 077; holdfast "
-                     "keygen > root.token)"
-                   : "",
-        lacks_auth && lacks_peer_tls ? " and" : "",
+        for_clients, for_clients[0] != '\0' && lacks_peer_tls ? " and" : "",
         lacks_peer_tls ? " --cluster-key-file=cluster.key (for a new key: holdfast keygen "
                          "cluster.key)"
                        : "",
-        lacks_auth ? "--auth --optional=auth" : "that key and --optional=peer-tls");
+        to_give_up);
 }
 
 bool protections_check(const struct options *options, struct protected_data data,

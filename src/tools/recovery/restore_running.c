@@ -128,7 +128,9 @@ int restore_running_take_directory(const char *path, const struct backup_file *b
     if (lacking != 0)
         return usage_error("this backup comes from a cluster that requires authentication: start "
                            "the nodes with %s" UNCHANGED,
-                           (lacking & PROTECTED_BY_AUTH) != 0 ? "--auth" : "--cluster-key-file");
+                           (lacking & PROTECTED_BY_AUTH) != 0          ? "--auth"
+                           : (lacking & PROTECTED_BY_CLIENT_CERT) != 0 ? "--tls-client-required"
+                                                                       : "--cluster-key-file");
     memcpy(options->raft_addr, node.raft_addr, sizeof options->raft_addr);
     options->state_map_bytes = node.state_map_bytes;
     options->peers.n = 0;

@@ -636,7 +636,7 @@ class Import(unittest.TestCase):
         cluster = Cluster(2, f"--tls-cert={cert}", f"--tls-key={key}", f"--root-token-file={secret}")
         self.addCleanup(cluster.close_and_check_logs)
         first, second = cluster.nodes
-        first.start(f"--tls-client-ca={ca}", "--tls-client-required")
+        first.start(f"--tls-client-ca={ca}", "--tls-client-required", "--optional=client-tls")
         second.start()
         ours = f"--endpoints=https://{first.http_addr}", *tls, f"--token-file={secret}", "--timeout=60s"
         command = "etcd-import", url, trust, *own, *ours

@@ -136,8 +136,8 @@ static bool check_stances(const struct node_cluster *cluster, struct error_text 
     const char *unknown = find_by_stance(cluster, AUTH_STANCE_UNKNOWN);
     if (with_flag != NULL && without_flag != NULL)
         error_text_set(why,
-                       "%s has --auth, and %s would serve its data to everyone: restart %s without "
-                       "--auth, and repeat this command",
+                       "%s requires a credential, and %s would serve its data to everyone: restart "
+                       "%s without --auth and --tls-client-required, and repeat this command",
                        with_flag, without_flag, with_flag);
     else if (unknown != NULL)
         error_text_set(why,
