@@ -318,6 +318,53 @@ class Peers(Protections):
                 self.assertEqual(node.put("key", b"value").status, 200)
 
 
+class Doctor(Protections):
+    """In release 0.2.0, open and protected nodes work together.  Here a node with --optional talks to both kinds."""
+
+    def findings(self, cluster, *flags):
+        scheme = "https" if cluster.tls else "http"
+        said = run("doctor", f"--endpoints={scheme}://{cluster.nodes[0].http_addr}", *flags).stdout
+        self.assertIn("leads in term", said)
+        return re.findall(r"(?m)^problem +(\w+): serves clients without a credential, unlike ([^;]*)", said)
+
+    def start_mixed(self, cluster, protected, optional, unprotected):
+        first, second, third = cluster.nodes
+        first.start(self.key, *protected, f"--optional={optional}")
+        second.start(self.key, *protected)
+        third.start(self.key, *protected, f"--optional={optional}")
+        cluster.wait_ready()
+        third.stop()
+        cluster.wait_ready()
+        third.start(self.key, *unprotected)
+        wait_for("the open node has a status", lambda: (third.status() or {}).get("cluster_id"))
+
+    def test_a_node_without_auth_is_reported_although_no_token_is_stored(self):
+        cluster = self.prepare(3)
+        self.start_mixed(cluster, self.auth, "auth", ())
+        self.assertEqual(self.findings(cluster, f"--token-file={root_file(cluster)}"), [("node3", "node2")])
+
+    def test_a_node_that_requires_no_certificate_is_reported(self):
+        cluster = self.prepare(3)
+        self.prepare_certificates(cluster)
+        self.start_mixed(cluster, self.required, "client-tls", self.tls)
+        self.assertEqual(self.findings(cluster, *self.client), [("node3", "node2")])
+
+    def test_an_open_witness_and_differing_kinds_of_credential_are_no_problem(self):
+        cluster = self.prepare(2)
+        self.prepare_certificates(cluster)
+        cluster.nodes[0].start(self.key, *self.tls, *self.auth)
+        cluster.nodes[1].start(self.key, *self.required)
+        cluster.wait_ready()
+        cluster.nodes.append(Joiner(cluster, "witness", "--witness").start(self.key, *self.tls))
+        wait_members(cluster, ["node1", "node2", "witness"])
+        self.assertEqual(self.findings(cluster, *self.client, f"--token-file={root_file(cluster)}"), [])
+
+    def test_a_differing_flag_is_no_problem_after_auth_enable(self):
+        cluster = self.start_and_enable_auth(2)
+        self.restart(cluster, cluster.nodes[1], *self.auth)
+        self.assertEqual(self.findings(cluster, f"--token-file={root_file(cluster)}"), [])
+
+
 class ClientPort(Protections):
     """These tests only check options, and open no port."""
 

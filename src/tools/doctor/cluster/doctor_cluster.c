@@ -487,6 +487,68 @@ static void find_stuck(struct holdfast *db, struct observed_cluster *cluster)
     free(later);
 }
 
+/* A node that requires a certificate ends the connection, and the reset may overtake the TLS alert
+ * that says why.  So it also counts as a refusal if the node drops several connections in a row,
+ * and then answers `certified`.  That handle is NULL if the doctor has no certificate. */
+static enum anonymous_access ask_anonymously(struct holdfast *anonymous, struct holdfast *certified,
+                                             const char *url, const char *id)
+{
+    enum { DROPS_MAX = 3 };
+    const struct holdfast_call call = { .size = sizeof call, .node = url };
+    for (int drops = 0; drops < DROPS_MAX; drops++) {
+        struct holdfast_result *result = holdfast_status(anonymous, &call);
+        bool is_served = result->error == HOLDFAST_OK && strcmp(result->status->id, id) == 0;
+        bool is_refused =
+            result->error == HOLDFAST_UNAUTHENTICATED || result->error == HOLDFAST_UNTRUSTED;
+        bool is_dropped = result->http_status == 0 && result->error != HOLDFAST_TIMEOUT;
+        holdfast_result_free(result);
+        if (is_served || is_refused)
+            return is_served ? ANONYMOUS_SERVED : ANONYMOUS_REFUSED;
+        if (!is_dropped || certified == NULL)
+            return ANONYMOUS_UNKNOWN;
+    }
+    struct holdfast_result *result = holdfast_status(certified, &call);
+    bool is_up = result->error == HOLDFAST_OK;
+    holdfast_result_free(result);
+    return is_up ? ANONYMOUS_REFUSED : ANONYMOUS_UNKNOWN;
+}
+
+/* Prefers the member's advertised address, because an endpoint may be a proxy with its own rules.
+ */
+static const char *own_url(const struct visits *visits, const struct observed_cluster *cluster,
+                           const struct observed_node *node)
+{
+    for (uint32_t i = 0; i < cluster->n_members; i++) {
+        const struct visit *visit = visits_at(visits, cluster->members[i].http_addr);
+        if (visit != NULL && visit->outcome == VISIT_OK &&
+            strcmp(visit->status->status->id, node->id) == 0)
+            return visit->url;
+    }
+    return node->url;
+}
+
+/* Finds out which nodes require a credential, by asking without one: /status does not say. */
+static void find_open_nodes(const struct connect *connect, struct holdfast_options options,
+                            const struct visits *visits, struct observed_cluster *cluster)
+{
+    struct holdfast *anonymous, *certified = options.cert != NULL ? visits->db : NULL;
+    if (cluster->n_members < 2 || (options.token == NULL && options.cert == NULL))
+        return;
+    options.token = options.cert = options.key = NULL;
+    options.read_token = NULL;
+    if (holdfast_open(connect->endpoints, &options, &anonymous, NULL) != HOLDFAST_OK)
+        return;
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        struct observed_node *node = &cluster->nodes[i];
+        /* A node with --optional would report our request as that of a forgotten client. */
+        bool is_changing_over = node->auth.is_optional || node->client_tls.is_optional;
+        if (doctor_in_cluster(cluster, node) && !node->witness && !is_changing_over)
+            node->anonymous =
+                ask_anonymously(anonymous, certified, own_url(visits, cluster, node), node->id);
+    }
+    holdfast_close(anonymous);
+}
+
 static bool any_responds(const struct observed_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++)
@@ -532,6 +594,7 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
         poll(NULL, 0, RESAMPLE_MS);
         sample(&visits, cluster);
     }
+    find_open_nodes(connect, options, &visits, cluster);
     visits_fini(&visits);
     if (any && any_behind(cluster))
         find_stuck(db, cluster);

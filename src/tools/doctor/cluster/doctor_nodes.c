@@ -255,8 +255,22 @@ void doctor_check_nodes(struct report *report, const struct observed_cluster *cl
     }
 }
 
+static void check_open_nodes(struct report *report, const struct observed_cluster *cluster)
+{
+    char protected[256] = "";
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        if (cluster->nodes[i].anonymous == ANONYMOUS_REFUSED)
+            text_append(protected, sizeof protected, ", ", node_label(&cluster->nodes[i]));
+    for (uint32_t i = 0; protected[0] != '\0' && i < cluster->n_nodes; i++)
+        if (cluster->nodes[i].anonymous == ANONYMOUS_SERVED)
+            problem(report, node_label(&cluster->nodes[i]),
+                    "restart it with --auth or --tls-client-required, like the others",
+                    "serves clients without a credential, unlike %s", protected);
+}
+
 void doctor_compare_nodes(struct report *report, const struct observed_cluster *cluster)
 {
+    check_open_nodes(report, cluster);
     check_disks(report, cluster);
     check_clocks(report, cluster);
     check_versions(report, cluster);

@@ -76,6 +76,9 @@ static inline bool observed_has(const struct observed_names *names, const char *
     return false;
 }
 
+/* What a node does with a request that has neither a token nor a client certificate. */
+enum anonymous_access { ANONYMOUS_UNKNOWN, ANONYMOUS_SERVED, ANONYMOUS_REFUSED };
+
 /* Holds the /status response of the node at `url`. */
 struct observed_node {
     char url[HOLDFAST_URL_MAX];
@@ -133,6 +136,7 @@ struct observed_node {
     struct observed_space space;
     bool lacks_peer_tls, peer_tls_is_optional;
     struct observed_optional client_tls, auth;
+    enum anonymous_access anonymous;
 
     bool witness; /* True if the node is a voter that stores no data. */
     /* How long new writes have had fewer copies than usual, because the witness acknowledges them
