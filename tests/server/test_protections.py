@@ -189,6 +189,24 @@ class Peers(Protections):
         cluster.nodes.append(Joiner(cluster, "witness", "--witness").start(self.key))
         wait_members(cluster, ["node1", "second", "witness"])
 
+    def test_a_witness_refuses_a_node_that_the_members_would_refuse(self):
+        for is_protected, message in (True, "requires authentication"), (False, "without authentication"):
+            cluster = self.prepare(2)
+            same, other = (self.auth, ()) if is_protected else ((), self.auth)
+            for node in cluster.nodes:
+                node.start(self.key, *same)
+            cluster.wait_ready()
+            witness = Joiner(cluster, "witness", "--witness").start(self.key)
+            cluster.nodes.append(witness)
+            wait_members(cluster, ["node1", "node2", "witness"])
+            new = Joiner(cluster, "new", self.key)
+            new.line = [f"--join={witness.raft_addr}" if flag.startswith("--join=") else flag for flag in new.line]
+            status, said = failed_start(*new.flags(), *other)
+            self.assertEqual(status, 2, said)
+            self.assertIn(message, said)
+            cluster.nodes.append(new.start(*same))
+            wait_members(cluster, ["node1", "node2", "witness", "new"])
+
     def test_a_node_with_auth_does_not_join_an_open_cluster(self):
         cluster = self.prepare(1)
         cluster.nodes[0].start(self.key)

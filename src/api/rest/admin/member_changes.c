@@ -401,6 +401,31 @@ static bool certificate_matches(const struct call *call, const struct member_cha
                        change->raft_addr);
 }
 
+/* A member with data refuses a joining node of the opposite stance before this handler runs.  A
+ * witness has no stance, so it goes by those that the members have stated to it. */
+static bool stance_matches(const struct call *call, struct problem *problem)
+{
+    const struct node_cluster *cluster = call->op.cluster;
+    enum auth_stance theirs = auth_stance_of(call->http);
+    if (!call->from_node || !call->node_status.witness || theirs == AUTH_STANCE_UNSTATED)
+        return true;
+    bool is_open = theirs == AUTH_STANCE_OPEN;
+    const struct node_member *opposed = NULL;
+    for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++) {
+        if (at->auth_stance == theirs)
+            return true;
+        if (at->auth_stance == (is_open ? AUTH_STANCE_REQUIRED : AUTH_STANCE_OPEN))
+            opposed = at;
+    }
+    return opposed == NULL ||
+           problem_set(problem, ERR_BAD_REQUEST,
+                       "give --auth to all nodes or to none, or else --tls-client-required; after "
+                       "etcdctl auth enable, name that node in --join instead of the witness",
+                       "the node at %.80s %s", opposed->raft_addr,
+                       is_open ? "requires authentication of clients"
+                               : "serves clients without authentication");
+}
+
 /* Submits the change if the request is `good`.  Otherwise fails with `problem`, unless this node's
  * list of members may be outdated: then the node catches up, and the handler runs again. */
 static void submit_or_fail(struct call *call, bool good, const struct problem *problem)
@@ -423,7 +448,7 @@ static void add(struct call *call)
     struct cJSON *tree;
     bool good = read_body(call, add_specs, ADD_FIELDS, &tree, values, &problem) &&
                 is_for_this_cluster(call, &values[ADD_CLUSTER_ID], &problem) &&
-                is_compatible(call, values, &problem) &&
+                is_compatible(call, values, &problem) && stance_matches(call, &problem) &&
                 read_add(call->op.cluster, values, call->op.type == OP_BARRIER,
                          call_member_change(call), &problem) &&
                 certificate_matches(call, call_member_change(call), &problem);
