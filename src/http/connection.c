@@ -14,6 +14,7 @@
 #include <base/os/tcp.h>
 #include <base/overload.h>
 #include <base/panic.h>
+#include <base/slice.h>
 #include <http/evhttp_internals.h>
 #include <http/http.h>
 #include <http/stranger_queue.h>
@@ -253,9 +254,21 @@ static bool is_hello_abandoned(const struct connection *connection)
            connection_has_hung_up(connection) && connection_begins_with_tls(connection->fd);
 }
 
+static bool opens_like_member(const struct connection *connection)
+{
+    const struct http_config *config = &connection->server->config;
+    unsigned char first[128];
+    if (config->opens_like_member == NULL)
+        return false;
+    ssize_t size = recv(connection->fd, first, sizeof first, MSG_PEEK | MSG_DONTWAIT);
+    return size > 0 && config->opens_like_member(slice_of(first, (size_t)size));
+}
+
 void connection_read_queued(void *arg)
 {
     struct connection *connection = arg;
+    if (connection->stranger_reads == 0)
+        connection->is_unheard_member = opens_like_member(connection);
     if (is_hello_abandoned(connection)) {
         connection_abort(connection);
         return;
@@ -390,9 +403,13 @@ static void on_evhttp_close(struct evhttp_connection *evcon, void *arg)
     struct connection *connection = arg;
     struct http_server *server = connection->server;
     struct http_request *request = connection->request;
-    (void)evcon;
     if (connection->secure)
         close_tls(connection);
+    if (connection->is_unheard_member) {
+        char *host;
+        evhttp_connection_get_peer(evcon, &host, &(ev_uint16_t){ 0 });
+        server->config.on_unheard_member(server->arg, host);
+    }
     tcp_prepare_close(connection->fd);
     evbuffer_remove_cb_entry(bufferevent_get_input(connection->bev), connection->input_callback);
     connection_set_buffered(connection, 0);

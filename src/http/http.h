@@ -94,6 +94,11 @@ struct http_config {
      * event loop's time, and closes each one after its first response.  It refuses the requests of
      * web pages, except for a GET or HEAD without an Origin header. */
     bool members_only;
+    /* Optional, with `members_only`.  If `opens_like_member` is true of a connection's first bytes,
+     * but no request from it reaches the handler, `on_unheard_member` gets its IP address.  That
+     * happens if the two sides' TLS settings differ. */
+    bool (*opens_like_member)(struct slice first_bytes);
+    void (*on_unheard_member)(void *arg, const char *address);
     /* Set this for connections between nodes, to read and write up to 1 MiB at a time instead of 64
      * KiB. */
     bool large_io;

@@ -115,6 +115,7 @@ static void on_request(struct evhttp_request *ev, void *arg)
     request->ev = ev;
     request->headers.name_sizes = connection->head.name_sizes;
     connection->request = request;
+    connection->is_unheard_member = false;
     if (server->config.members_only)
         refuse_web_page(request, &rejection);
     if (rejection.status != 0) {

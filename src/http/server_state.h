@@ -60,6 +60,7 @@ struct connection {
     struct evbuffer_cb_entry *input_callback;
     int fd;
     bool secure;             /* True if the connection uses TLS, even during the handshake. */
+    bool is_unheard_member;  /* See `opens_like_member` in struct http_config. */
     unsigned long tls_error; /* OpenSSL's error code if tls_read has failed, otherwise 0. */
     /* The value of tls_generation() when the client's certificate or key was last checked.  If
      * tls_generation() returns another value, the server has reloaded its TLS files, and must check

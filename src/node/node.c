@@ -199,6 +199,7 @@ struct network_events node_network_events(struct node *node)
                                     .on_unreachable = inbox_unreachable,
                                     .on_unsent = inbox_unsent,
                                     .on_refused = on_refused,
+                                    .on_turned_away = founding_on_turned_away,
                                     .arg = node };
 }
 

@@ -484,6 +484,8 @@ static bool check_sender(struct endpoint *endpoint, const struct peer_table *pee
 {
     struct envelope envelope;
     const char *error;
+    if (endpoint->config.accepts_no_peer)
+        return inbound_check_auth(endpoint, request);
     if (envelope_decode(http_request_body(request), &envelope, &error) != OK) {
         /* Let a malformed envelope pass.  body_deliver refuses it later, and gives the reason. */
         return true;
@@ -496,6 +498,12 @@ static bool check_sender(struct endpoint *endpoint, const struct peer_table *pee
         return true;
     return inbound_check_auth(endpoint, request) &&
            (peer == NULL || check_process(endpoint, peer, request, sender));
+}
+
+void inbound_report_turned_away(const struct endpoint *endpoint, const char *from)
+{
+    if (endpoint->started && endpoint->events.on_turned_away != NULL)
+        endpoint->events.on_turned_away(endpoint->events.arg, from);
 }
 
 static enum lane lane_of(const struct http_request *request)
@@ -554,7 +562,10 @@ static void accept_body(struct endpoint *endpoint, const struct peer_table *peer
 void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
                      struct http_request *request)
 {
-    if (!check_method_and_type(request))
+    /* A node that accepts no peer says so in answer to every request. */
+    if (http_request_method(request) != HTTP_POST && !inbound_check_auth(endpoint, request))
+        return;
+    if (!endpoint->config.accepts_no_peer && !check_method_and_type(request))
         return;
     struct refusal refusal;
     raft_id from;
@@ -563,8 +574,12 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
     struct sender sender = { .process = process != NULL ? strtoull(process, NULL, 16) : 0 };
     if (raft_addr != NULL && address_valid(slice_text(raft_addr)))
         snprintf(sender.raft_addr, sizeof sender.raft_addr, "%s", raft_addr);
-    if (!check_sender(endpoint, peers, request, &sender))
+    char caller[HTTP_PEER_MAX] = "";
+    http_request_peer(request, caller);
+    if (!check_sender(endpoint, peers, request, &sender)) {
+        inbound_report_turned_away(endpoint, caller);
         return;
+    }
     struct blob *body = blob_copy(http_request_body(request));
     enum verdict verdict = body_deliver(endpoint, body, &sender, &from, &refusal);
     /* All later messages on this connection must come from the same node. */

@@ -17,6 +17,8 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
 /* Returns true unless clients could bypass --auth through the sender of `request`.  Otherwise
  * replies with a refusal. */
 bool inbound_check_auth(struct endpoint *endpoint, struct http_request *request);
+/* Calls on_turned_away (peer.h). */
+void inbound_report_turned_away(const struct endpoint *endpoint, const char *from);
 void inbound_close_all(struct endpoint *endpoint);
 /* Replies with status 404, for a path that this node does not serve on its raft port. */
 void inbound_refuse(struct http_request *request);

@@ -118,6 +118,9 @@ struct network_events {
     /* Reports that `peer` refused this node's connection.  The frames queued
      * for the peer then go to on_unsent. */
     void (*on_refused)(void *arg, raft_id peer, const struct refusal *refusal);
+    /* Reports that a node at the IP address `from` has called, and was turned away before on_body,
+     * for example because its --auth or its cluster key differs.  This callback may be NULL. */
+    void (*on_turned_away)(void *arg, const char *from);
     void *arg;
 };
 

@@ -15,6 +15,7 @@
 #include <base/panic.h>
 #include <http/http.h>
 #include <peer/frame_body.h>
+#include <peer/greeting.h>
 #include <peer/inbound.h>
 #include <peer/outbound_link.h>
 #include <peer/peer.h>
@@ -38,10 +39,16 @@ enum {
     RECEIVING_MS = 1000,
 };
 
+static void on_unheard_member(void *arg, const char *address)
+{
+    struct transport *transport = arg;
+    inbound_report_turned_away(&transport->endpoint, address);
+}
+
 static void on_request(void *arg, struct http_request *request)
 {
     struct transport *transport = arg;
-    if (inbound_is_for_peers(request) && !transport->endpoint.config.accepts_no_peer)
+    if (inbound_is_for_peers(request))
         inbound_request(&transport->endpoint, &transport->peers, request);
     else if (!inbound_check_auth(&transport->endpoint, request))
         return;
@@ -160,6 +167,8 @@ enum err transport_new(struct event_base *base, const struct transport_config *c
         .write_timeout_ms = config->response_timeout_ms,
         .priority = 0,
         .members_only = true,
+        .opens_like_member = greeting_may_begin_with,
+        .on_unheard_member = on_unheard_member,
         .large_io = true,
         .tls = config->tls,
     };
@@ -219,6 +228,7 @@ void transport_free(struct transport *transport)
         return;
     peer_table_fini(&transport->peers);
     inbound_close_all(&transport->endpoint);
+    transport->endpoint.started = false; /* Closing the connections must not call the node. */
     http_server_free(transport->server);
     event_free(transport->endpoint.iteration_end);
     free(transport);

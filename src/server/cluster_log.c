@@ -130,12 +130,20 @@ static void on_refused(void *arg, raft_id peer, const struct refusal *refusal)
     log->node_events.on_refused(log->node_events.arg, peer, refusal);
 }
 
+static void on_turned_away(void *arg, const char *from)
+{
+    struct cluster_log *log = arg;
+    if (node_exists(log))
+        log->node_events.on_turned_away(log->node_events.arg, from);
+}
+
 struct network_events cluster_log_events(struct cluster_log *log)
 {
     return (struct network_events){ .on_body = on_body,
                                     .on_unreachable = on_unreachable,
                                     .on_unsent = on_unsent,
                                     .on_refused = on_refused,
+                                    .on_turned_away = on_turned_away,
                                     .arg = log };
 }
 

@@ -130,7 +130,7 @@ void node_open(struct node *node, uint16_t port)
 
 void node_start(struct node *node)
 {
-    struct network_events events = { on_body, on_unreachable, on_unsent, on_refused, node };
+    struct network_events events = { on_body, on_unreachable, on_unsent, on_refused, NULL, node };
     transport_start(node->transport, &events);
 }
 

@@ -8,6 +8,8 @@
 
 #include <inttypes.h>
 
+enum { STALL_MS = 250 };
+
 void founding_start(struct node *node)
 {
     node->modes.listening = node->config.founder_listens_ms > 0 && !node_is_witness(node) &&
@@ -23,8 +25,9 @@ void founding_run(struct node *node)
 {
     if (!node->modes.listening)
         return;
-    /* The time counts from the first iteration, because no call is accepted before then. */
-    if (node->listen_until_ms == 0)
+    /* The time counts from the first iteration, because no call is accepted before then.  It
+     * starts again after a stall, during which calls may have queued up unheard. */
+    if (node->listen_until_ms == 0 || node->now_ms > node->listen_until_ms + STALL_MS)
         node->listen_until_ms = node->now_ms + node->config.founder_listens_ms;
     node->modes.listening = node->now_ms < node->listen_until_ms && configs_bootstrapping(node);
 }
@@ -50,4 +53,22 @@ void founding_on_message(struct node *node, const struct envelope *envelope)
         log_recurring(LOG_LEVEL_WARN,
                       "not founding a cluster while a member of an earlier one calls this address",
                       "raft_addr=%s see=\"holdfast doctor\"", peer->raft_addr);
+}
+
+/* The caller may just have wrong flags, but this node cannot ask it.  A needless wait ends when the
+ * operator corrects the flags, whereas a second cluster would lose writes. */
+void founding_on_turned_away(void *arg, const char *from)
+{
+    struct node *node = arg;
+    if (!node->modes.listening)
+        return;
+    node->listen_until_ms = node_now(node) + node->config.founder_listens_ms;
+    if (peers_may_log(node, NULL))
+        log_recurring(LOG_LEVEL_WARN,
+                      "not founding a cluster while a node with other security settings calls: "
+                      "its cluster may have this address already",
+                      "from=%s advice=\"stop this node, move its still empty data directory aside, "
+                      "and start it with the caller's --auth, --insecure, and cluster key or peer "
+                      "certificates; if the caller's are wrong, correct or stop the caller\"",
+                      from);
 }

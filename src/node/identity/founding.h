@@ -9,6 +9,9 @@
  * between two such calls, and starts no election meanwhile.  It greets each caller, and exits if
  * the caller refuses it (refusals.h).  Clients' requests wait, as they do for any election.
  *
+ * If A has also lost its cluster key, or a flag such as --auth, it cannot talk to B and C.  So each
+ * call of a node that A turns away renews the wait.
+ *
  * A restored cluster does not listen, because no refusal ends a node that has data. */
 #ifndef NODE_IDENTITY_FOUNDING_H
 #define NODE_IDENTITY_FOUNDING_H
@@ -23,5 +26,7 @@ void founding_run(struct node *node);
 uint64_t founding_deadline(const struct node *node);
 /* Call with each message, before its sender is added to the peers. */
 void founding_on_message(struct node *node, const struct envelope *envelope);
+/* The network's on_turned_away (peer.h).  `arg` is the node. */
+void founding_on_turned_away(void *arg, const char *from);
 
 #endif
