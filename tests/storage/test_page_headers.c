@@ -157,15 +157,15 @@ static unsigned read_in_every_way(const struct page *page)
  * node treats as damage too. */
 static void flip_each_bit_of_the_count(struct page *page)
 {
-    for (uint16_t bit = 2; bit < 128; bit <<= 1) {
-        page->lower ^= bit;
+    for (unsigned bit = 2; bit < 128; bit *= 2) {
+        page->lower = (uint16_t)(page->lower ^ bit);
         bool has_fewer_rows = (page->lower & bit) == 0;
         bool lmdb_survives = page->flags == PAGE_LEAF
                                  ? page->lower > PAGE_HEADER_SIZE
                                  : has_fewer_rows && page->lower > PAGE_HEADER_SIZE + 2;
         if (lmdb_survives)
             ck_assert_uint_gt(read_in_every_way(page), 0);
-        page->lower ^= bit;
+        page->lower = (uint16_t)(page->lower ^ bit);
     }
 }
 
@@ -196,7 +196,7 @@ TEST(a_flush_does_not_cover_up_a_wrong_count)
         harness_open(&h);
         fill(SHORT);
         for (struct page *page = NULL; (page = next_page(page, PAGE_LEAF)) != NULL;)
-            page->lower -= 2;
+            page->lower = (uint16_t)(page->lower - 2);
         struct state_change change = set_text(TABLE_KEYS, keys[0], larger);
         flush(&h, &change, 1);
         _exit(0);
