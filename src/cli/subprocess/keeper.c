@@ -4,6 +4,7 @@
 
 #include <base/arithmetic.h>
 #include <base/os/clock.h>
+#include <base/os/descriptors.h>
 #include <cli/subprocess/process_stat.h>
 #include <cli/subprocess/process_tree.h>
 
@@ -83,8 +84,7 @@ static void await_keeper(const int ready[2])
 {
     char byte;
     close(ready[1]);
-    while (read(ready[0], &byte, 1) < 0 && errno == EINTR)
-        ;
+    descriptors_read(ready[0], &byte, 1);
     close(ready[0]);
 }
 
