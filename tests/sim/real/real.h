@@ -582,6 +582,7 @@ void real_space_turn(struct real_world *w, uint32_t i);
 /* ---- real_retries.c */
 void real_retries_begin(struct real_world *w);
 void real_retries_next(struct real_world *w);
+void real_retries_committed(const struct real_world *w, const struct record *record);
 
 /* ---- real_waiters.c */
 void real_waiters_begin(struct real_world *w);

@@ -38,6 +38,7 @@ static bool on_entry(void *arg, raft_index index, struct slice bytes)
         real_clocks_committed(real_world(), &record);
         real_clock_steps_committed(&record);
         real_leases_committed(real_world(), &record);
+        real_retries_committed(real_world(), &record);
         real_space_committed(real_world(), &record);
         real_store_committed(real_world(), &record);
         real_versions_committed(real_world(), &record);

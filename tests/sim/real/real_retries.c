@@ -2,7 +2,8 @@
  * without waiting for the earlier copies.
  *
  * Some count: every answer to the nth increment must be n (I21).  The others take turns at a lock,
- * a key with a lease: the times that were promised to its holders must not overlap (I22). */
+ * a key with a time to live: the times that were promised to its holders must not overlap (I22).
+ * As in I19, such a key may end early if wrong wall clocks have looked like an outage. */
 #include "tests/sim/real/real.h"
 
 #include <wire/command/command_header.h>
@@ -23,9 +24,10 @@ static struct client {
 static uint64_t last_request, last_lease;
 
 static struct hold {
-    uint64_t token, from_us, until_us;
+    uint64_t token, asked_us, from_us, until_us;
 } holds[HOLDS_MAX];
 static uint32_t n_holds;
+static uint64_t mistaken_outage_us; /* when the latest was committed */
 
 struct copy {
     struct op op;
@@ -35,13 +37,19 @@ struct copy {
 
 /* ---- answers */
 
+static bool may_follow(const struct hold *earlier, const struct hold *later)
+{
+    return earlier->until_us <= later->from_us || earlier->asked_us < mistaken_outage_us;
+}
+
 static void take_lock(struct real_world *w, struct client *client, uint64_t token)
 {
     MUST(n_holds < HOLDS_MAX, "the simulator has too few holds");
     struct hold *new = client->hold = &holds[n_holds++];
-    *new = (struct hold){ token, w->now_us, client->begun_us + real_lease_promised_us(w) };
+    *new = (struct hold){ token, client->begun_us, w->now_us,
+                          client->begun_us + real_lease_promised_us(w) };
     for (const struct hold *old = holds; old < new; old++)
-        MUST(old->token < token ? old->until_us <= new->from_us : new->until_us <= old->from_us,
+        MUST(old->token < token ? may_follow(old, new) : may_follow(new, old),
              "I22: the lock is held with tokens %" PRIu64 " and %" PRIu64, old->token, token);
     w->coverage[REAL_LOCKS_TAKEN]++;
 }
@@ -86,6 +94,12 @@ static void done(struct op *op)
     free(copy);
 }
 
+void real_retries_committed(const struct real_world *w, const struct record *record)
+{
+    if (real_clocks_mistook_outage(record))
+        mistaken_outage_us = w->now_us;
+}
+
 /* ---- requests */
 
 static struct blob *command_of(const struct real_world *w, uint32_t client_id)
@@ -126,7 +140,7 @@ static void plan_next(struct real_world *w)
 void real_retries_begin(struct real_world *w)
 {
     memset(clients, 0, sizeof clients);
-    last_request = last_lease = n_holds = 0;
+    last_request = last_lease = mistaken_outage_us = n_holds = 0;
     if (w->seed % 6 == 3) /* never with real_leases.c, which has the same ids */
         plan_next(w);
 }
