@@ -697,15 +697,21 @@ static void one_seed(uint64_t seed)
     struct cluster *cluster = cluster_new(&options);
     static struct writer writers[WRITERS];
     memset(writers, 0, sizeof writers);
+    uint64_t began_ms = cluster_now(cluster);
+    bool had_leader = false;
     for (int round = 0; round < 120; round++) {
         for (uint32_t w = 0; w < WRITERS; w++)
             writer_turn(cluster, &writers[w], w, random_below(n));
         cluster_run(cluster, 1 + random_below(60));
+        had_leader |= cluster_leader(cluster) >= 0;
         if (random_below(4) == 0)
             inject_fault(cluster, n);
     }
     heal(cluster, n);
-    cluster_run(cluster, 3000);
+    /* The first election needs every founder, so its timeout is up to four times the longest write
+     * of any disk (raft/timers.c).  A held disk may have taken as long as the faults. */
+    uint64_t first_election_ms = had_leader ? 0 : 4 * (cluster_now(cluster) - began_ms);
+    cluster_run(cluster, 3000 + first_election_ms);
     ck_assert_msg(cluster_leader(cluster) >= 0, "seed %d: a leader after healing", (int)seed);
     for (uint32_t w = 0; w < WRITERS; w++)
         check_writer(cluster, &writers[w], w, n, seed);
@@ -717,6 +723,11 @@ TEST(acknowledged_writes_survive_random_faults)
     uint64_t first = test_first_seed(), count = test_setting("HOLDFAST_NODE_SEEDS", 60);
     for (uint64_t seed = first; seed < first + count; seed++)
         one_seed(seed);
+}
+
+TEST(founders_elect_a_leader_after_a_candidate_has_waited_seconds_for_its_disk)
+{
+    one_seed(638717579);
 }
 
 /* ---- refusals and limits */
