@@ -184,6 +184,14 @@ for test_name in TEST_NAMES:
         setattr(Runtimes, f"test_chromium_{test_name}", lambda self, name=test_name: self.in_chromium(name))
 
 
+class OldEngines(unittest.TestCase):
+    def test_an_engine_that_lacks_a_feature_is_refused_at_once(self):
+        need_node()
+        for feature in "JSON.rawJSON", "Uint8Array.prototype.toBase64":
+            script = f"delete {feature}; try {{ new holdfast.Client() }} catch (error) {{ console.log(error.message) }}"
+            self.assertIn("needs Node.js 26", run_script(script))
+
+
 class Failover(unittest.TestCase):
     def test_watches_go_on_when_their_node_ends_them(self):
         need_node()
