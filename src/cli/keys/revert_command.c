@@ -102,7 +102,7 @@ static void report_skipped(const struct client_flags *flags,
     }
     if (reverted->skipped > named)
         fprintf(stderr, "%s %" PRIu64 " more", named > 0 ? " and" : "", reverted->skipped - named);
-    fprintf(stderr, "; to see what one held: holdfast get KEY --at=%" PRIu64 "\n", reverted->to);
+    fputs("; to see what one held: holdfast history KEY\n", stderr);
 }
 
 /* Prints the result of a revert that has succeeded, and returns the exit status. */
@@ -119,27 +119,45 @@ static int show_reverted(struct session *session, const struct holdfast_result *
     return COMMAND_FAILED;
 }
 
+/* Returns true if the history certainly has no change of the keys that `revert` selects. */
+static bool has_no_history(struct session *session, const struct holdfast_revert *revert)
+{
+    struct holdfast_history history = HOLDFAST_HISTORY_INIT;
+    history.key = revert->key;
+    history.prefix = revert->prefix;
+    history.keys_only = true;
+    history.limit = 1;
+    struct holdfast_result *page = holdfast_history(session->db, &history, &session->call);
+    while (page->error == HOLDFAST_OK && page->count == 0 && page->more) {
+        struct holdfast_result *previous = page;
+        history.cursor = previous->cursor;
+        page = holdfast_history(session->db, &history, &session->call);
+        holdfast_result_free(previous);
+    }
+    bool is_empty = page->error == HOLDFAST_OK && page->count == 0;
+    holdfast_result_free(page);
+    return is_empty;
+}
+
 /* Ends a revert whose preview found nothing to change, frees `preview`, and returns the exit
- * status.  `key` is empty if the user gave a prefix.  A key without a history is an error: it was
- * probably mistyped, or was meant as a prefix. */
-static int finish_unchanged(struct session *session, struct holdfast_bytes key,
+ * status.  A key without a history is an error: it was probably mistyped, or was meant as a prefix.
+ * So is the prefix of an undo, because the revision cannot have changed any of its keys. */
+static int finish_unchanged(struct session *session, const struct holdfast_revert *revert,
                             struct holdfast_result *preview)
 {
     int status = show_reverted(session, preview);
     holdfast_result_free(preview);
-    if (key.size == 0)
+    if (revert->key.size > 0)
+        return status == COMMAND_OK && has_no_history(session, revert)
+                   ? client_no_history(revert->key)
+                   : status;
+    if (revert->undo == 0 || revert->all || !has_no_history(session, revert))
         return session->flags.dry_run ? COMMAND_OK : status;
-    if (status != COMMAND_OK)
-        return status;
-    struct holdfast_history history = HOLDFAST_HISTORY_INIT;
-    history.key = key;
-    history.keys_only = true;
-    history.limit = 1;
-    struct holdfast_result *page = holdfast_history(session->db, &history, &session->call);
-    if (page->error == HOLDFAST_OK && page->count == 0 && !page->more)
-        status = client_no_history(key);
-    holdfast_result_free(page);
-    return status;
+    fflush(stdout);
+    print_failure("the history has no key with this prefix, so nothing was undone; check its "
+                  "spelling");
+    client_explain_quoted(revert->prefix);
+    return COMMAND_FAILED;
 }
 
 static int apply(struct session *session, const struct holdfast_revert *revert)
@@ -213,7 +231,7 @@ int client_revert(struct session *session, int argc, char **argv)
     for (int action = HOLDFAST_REVERT_PUT; !flags->json && action <= HOLDFAST_REVERT_SKIP; action++)
         print_action(flags, preview->reverted, (enum holdfast_revert_action)action);
     if (preview->reverted->put + preview->deleted == 0)
-        return finish_unchanged(session, revert.key, preview);
+        return finish_unchanged(session, &revert, preview);
     describe_preview(flags, preview->reverted, text, sizeof text);
     /* Use the target revision that the preview reported, instead of resolving --to again.  An age
      * such as 15m would name a later revision by the time the user has confirmed. */

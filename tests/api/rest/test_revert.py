@@ -273,7 +273,7 @@ class Revert(SharedCluster):
         for key, status, advice in (
             (p + "changed", 0, "^$"),
             (p, 1, "use --prefix"),
-            (p + "expiring", 1, "get KEY --at="),
+            (p + "expiring", 1, "holdfast history KEY"),
         ):
             unchanged = self.command(key, words[1], "--yes")
             self.assertEqual(unchanged.returncode, status, unchanged.stderr)
@@ -315,6 +315,16 @@ class Revert(SharedCluster):
         status, output = self.answer(b"y", lambda: self.put("b", "new"), f"--undo={mistake}")
         self.assertEqual((status, self.contents()), (1, {"b": "new"}))
         self.assertIn(f'not reverted: "{self.prefix}b";', output)
+
+    def test_an_undo_may_be_repeated_but_fails_with_a_mistyped_prefix(self):
+        undo = f"--undo={self.db.put(self.prefix + 'a', 'bad')}"
+        mistyped = self.command(undo, f"--prefix=x{self.prefix}", "--yes")
+        self.assertEqual((mistyped.returncode, self.contents()), (1, {"a": "bad"}))
+        self.assertIn("no key with this prefix", mistyped.stderr)
+        for _ in range(2):
+            self.assertEqual(
+                (self.command(undo, f"--prefix={self.prefix}", "--yes").returncode, self.contents()), (0, {})
+            )
 
     def test_delete_prints_an_undo_that_works_when_pasted(self):
         prefix = self.prefix + "it's $HOME/"
