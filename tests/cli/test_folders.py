@@ -466,6 +466,7 @@ class Both(Folders):
         for command in self.push, self.pull:
             for flags in [], ["--dry-run"]:
                 self.refused(command, "no name in common .* add --yes", "--delete", *flags)
+        self.assertIn(f"--- {self.prefix}prod/a\n", self.push("--delete", "--dry-run", status=2).stdout)
         self.push("--delete", "--yes")
         self.pull("--delete", "--yes")
         self.assertEqual((self.keys(), files_of(self.target)), ({"a": b"2"}, {"a": b"2"}))
@@ -582,7 +583,9 @@ class Limits(Folders):
         self.refused(self.push, "10239 keys.*--in-parts")
         self.assertIn("needs --in-parts", self.push("--dry-run").stderr)
         revision = self.revision()
-        undo = undo_of(self.push("--in-parts"))
+        pushed = self.push("--in-parts")
+        self.assertIn("also reverts later changes", pushed.stderr)
+        undo = undo_of(pushed)
         self.assertEqual((self.keys(), self.revision()), (files, revision + 2))
         self.assertEqual((paste(undo + " --yes").returncode, self.keys()), (0, {}))
         (self.source / "0/0").unlink()
@@ -618,6 +621,7 @@ class Limits(Folders):
         self.assertEqual((ran.returncode, set(self.keys())), (1, {"a", "other"}))
         self.assertIn("applied 1 of 3 changes; push again", ran.stderr)
         self.assertIn("--undo=", undo_of(ran))
+        self.assertNotIn("later changes", ran.stderr)
         self.push("--in-parts", "--delete")
         self.assertEqual(set(self.keys()), set("abc"))
 

@@ -267,6 +267,9 @@ static int compare_and_apply(struct session *session, const struct direction *di
     if (!find_differences(c, flags))
         return COMMAND_USAGE;
     if (!flags->yes && deletes_unrelated(c)) {
+        if (comparison_only_shows(flags) && !flags->json)
+            print_differences(c, flags);
+        fflush(stdout);
         print_failure("%s has no name in common with %s, so --delete would remove all its %s, such "
                       "as %s; nothing was changed; if you want that, add --yes",
                       QUOTED_ROOT(c->target), QUOTED_ROOT(c->source), is_push(c) ? "keys" : "files",
@@ -285,6 +288,8 @@ static int compare_and_apply(struct session *session, const struct direction *di
     fflush(stdout);
     if (comparison_only_shows(flags) && direction->preview != NULL)
         direction->preview(session, c);
+    if (c->undo_reverts_later_changes)
+        fputs("holdfast: the undo of this push also reverts later changes of the prefix\n", stderr);
     if (c->undo != NULL && (!flags->json || status != COMMAND_OK))
         fprintf(stderr, "to undo: %s\n", c->undo);
     return flags->check && c->n > 0 ? COMMAND_FAILED : status;

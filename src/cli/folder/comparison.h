@@ -28,6 +28,7 @@ struct comparison {
      * push.  The comparison frees the command. */
     uint64_t revision;
     char *undo;
+    bool undo_reverts_later_changes;
 };
 
 struct direction {

@@ -299,10 +299,10 @@ static char *undo_command(const struct push *push)
     with_prefix.flags.prefix = any;
     FILE *out = open_memstream(&text, &size);
     require_memory(out != NULL);
-    if (push->first_revision == push->comparison->revision && cluster_can_undo(push))
-        client_print_revert(out, &with_prefix, "--undo", push->first_revision, push->prefix);
-    else
+    if (push->comparison->undo_reverts_later_changes)
         client_print_revert(out, &with_prefix, "--to", push->first_revision - 1, push->prefix);
+    else
+        client_print_revert(out, &with_prefix, "--undo", push->first_revision, push->prefix);
     require_memory(fclose(out) == 0);
     return text;
 }
@@ -329,8 +329,11 @@ static int write_keys(struct session *session, struct comparison *c)
     if (status != COMMAND_OK && push.done > 0)
         command_fail(status, "applied %zu of %s; push again to apply the rest", push.done,
                      COUNTED(c->n, "change"));
-    if (push.done > 0)
+    if (push.done > 0) {
+        c->undo_reverts_later_changes =
+            push.first_revision != c->revision || !cluster_can_undo(&push);
         c->undo = undo_command(&push);
+    }
     for (size_t i = 0; i < c->n; i++)
         blob_unref(keys[i]);
     free(keys);
