@@ -322,8 +322,9 @@ static const char *const hints[ERR_COUNT] = {
     [ERR_NO_MEMBER] = "GET /cluster/members lists the members",
     [ERR_QUORUM_AT_RISK] = "holdfast member lists the voters and when each was last heard from",
     [ERR_NOT_FINALIZED] = "holdfast upgrade status shows which members are ready",
-    [ERR_MEMBER_OUTDATED] = "restart each outdated member with the new program, or remove it; see "
-                            "holdfast upgrade status",
+    [ERR_MEMBER_OUTDATED] =
+        "start each member that is down, and restart each outdated one with the "
+        "new program, or remove it; see holdfast upgrade status",
     [ERR_NO_ROUTE] = "GET / lists the available paths",
     [ERR_CONDITION_FAILED] =
         "read the key again and, if the write still applies, retry with its current "
