@@ -21,6 +21,7 @@ judge_coverage() {
 
 check_coverage() {
     local folder=$1
+    need_gcc gcovr
     configure_with_gcc "$folder" --enable-coverage
     find "$folder" -name '*.gcda' -delete # of earlier runs
     kept_logs='' run_suite "$folder" ALL_TESTS

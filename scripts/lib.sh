@@ -70,6 +70,11 @@ compiler() {
     if [ "${version%%.*}" -ge 16 ]; then echo "$gcc"; else echo "$clang"; fi
 }
 
+# need_gcc PURPOSE: for what Clang cannot stand in.
+need_gcc() {
+    [ "$(compiler)" != "$clang" ] || die "$1 needs GCC 16 or newer; if you have one, set HOLDFAST_GCC to its path"
+}
+
 # shellcheck source=scripts/packages.sh
 . "$top/scripts/packages.sh"
 

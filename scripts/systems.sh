@@ -72,6 +72,7 @@ link_libraries() {
 build_with_musl() {
     local name=$1
     shift
+    need_gcc "Debian's wrapper for musl"
     # False alarms: two without optimization, and two where musl's prototypes have int and glibc's unsigned.
     local quiet="-Wno-restrict -Wno-maybe-uninitialized -Wno-overflow -Wno-sign-conversion"
     # Before 1.2.5, musl has a declaration there that conflicts with libgen.h in C23.

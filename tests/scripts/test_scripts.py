@@ -69,6 +69,12 @@ class Packages(InACopy):
         self.assertIn("--yes", self.shell("confirm 'install them'", status=1, **self.user))
         self.assertEqual(self.shell('confirm x; echo "$@"', "a", "--yes", "b", **self.user), "a b\n")
 
+    def test_clang_stands_in_for_an_old_gcc_or_the_script_says_that_it_cannot(self):
+        self.shell("echo 'echo 15.2' >old; echo 'echo 16' >new; chmod +x old new")
+        self.assertEqual(self.shell("HOLDFAST_GCC=./old compiler"), "clang-22\n")
+        self.assertIn("x needs GCC 16", self.shell("HOLDFAST_GCC=./old need_gcc x", status=1))
+        self.assertEqual(self.shell("HOLDFAST_GCC=./new; need_gcc x; compiler"), "./new\n")
+
     @unittest.skipUnless(shutil.which("apt-get"), "only for Debian")
     def test_there_is_no_prompt_if_no_package_is_missing(self):
         with open(f"{self.top}/scripts/packages", "w", encoding="utf-8") as file:
