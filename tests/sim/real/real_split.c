@@ -5,7 +5,9 @@
 #include "tests/sim/real/real.h"
 #include "tests/storage/memory_faults.h"
 
+#include <base/arithmetic.h>
 #include <base/error_text.h>
+#include <node/log/log_writer.h>
 #include <node/shared/peers.h>
 #include <node/shared/timeouts.h>
 #include <storage/memory_stores.h>
@@ -445,10 +447,24 @@ static uint32_t whole_cluster(const struct real_world *w, const struct node *lea
                : 0;
 }
 
+/* An idle disk's last write may have stalled.  Once the majority needs that member, the time for an
+ * election grows to eight such writes.  Returns by how much that exceeds its minimum. */
+static uint64_t election_growth_us(const struct real_world *w)
+{
+    uint64_t slowest_ms = 0;
+    for (uint32_t i = 0; i < w->options.n; i++) {
+        const struct node *node = w->node[i].node;
+        if (node != NULL)
+            slowest_ms = max_u64(slowest_ms, log_writer_latest_ms(node, node_now(node)));
+    }
+    return 1000 * saturating_sub(8 * slowest_ms, 2 * (uint64_t)RETRY_MIN_MS);
+}
+
 void real_split_play(struct real_world *w, void (*must_write)(struct real_world *))
 {
     const struct real_options *o = &w->options;
-    pass(w, 2500000); /* a witness gets the roster, and the leader has lasted */
+    uint64_t growth_us = election_growth_us(w);
+    pass(w, 2500000 + growth_us); /* a witness gets the roster, and the leader has lasted */
     int leader = real_leader(w);
     uint32_t members =
         leader >= 0 && real_members_settled(w) ? whole_cluster(w, w->node[leader].node) : 0;
@@ -482,7 +498,7 @@ void real_split_play(struct real_world *w, void (*must_write)(struct real_world 
         lineage.founded_ms = old.founded_ms - 1;
     found_second(w, lineage);
     uint64_t stop_us =
-        1000 * node_election_ms(w->node[leader].node) + 2500000; /* and two reports */
+        1000 * node_election_ms(w->node[leader].node) + growth_us + 2500000; /* and two reports */
     if (second.scene == SCENE_LOST)
         play_lost(w, members, stop_us);
     else if (second.scene == SCENE_SUDDEN)
