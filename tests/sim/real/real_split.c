@@ -463,8 +463,10 @@ static uint64_t election_growth_us(const struct real_world *w)
 void real_split_play(struct real_world *w, void (*must_write)(struct real_world *))
 {
     const struct real_options *o = &w->options;
+    pass(w, 2500000); /* a witness gets the roster, and the leader has lasted */
     uint64_t growth_us = election_growth_us(w);
-    pass(w, 2500000 + growth_us); /* a witness gets the roster, and the leader has lasted */
+    if (growth_us > 0)
+        pass(w, growth_us);
     int leader = real_leader(w);
     uint32_t members =
         leader >= 0 && real_members_settled(w) ? whole_cluster(w, w->node[leader].node) : 0;
