@@ -382,10 +382,11 @@ def run_as_init(command):
     signal.alarm(LIFETIME_S)
     began, caller = time.monotonic(), os.getcwd()
     os.chdir(os.environ[WORK])
+    # The compiler may be in /opt, which the next step hides.
+    run("cc", "-static", "-xc", "-", "-o", "pause", input="int pause(void); int main(void) { for (;;) pause(); }")
     isolate(os.path.basename(os.environ[WORK]))
     start_containerd()
     version = re.search(r"v\d+\.\d+\.\d+", run("kubeadm", "version", "--output=short"))[0]
-    run("cc", "-static", "-xc", "-", "-o", "pause", input="int pause(void); int main(void) { for (;;) pause(); }")
     pack_image("localhost/pause:3.10.1", os.path.abspath("pause"))
     for name in "kube-apiserver", "kube-controller-manager", "kube-scheduler":
         pack_image(f"localhost/{name}:{version}", shutil.which(name))
