@@ -76,9 +76,9 @@ class LeaseHolder(threading.Thread):
         self.connections[node.number] = connection
         return response
 
-    def send(self, method, path, body=None, headers=None):
+    def send(self, method, path, body=None, headers=None, tries=3):
         cluster = self.pool.cluster
-        for _ in range(3):
+        for _ in range(tries):
             response = self.request(
                 self.rng.choice(cluster.data_nodes()),
                 method,
@@ -109,7 +109,8 @@ class Contender(LeaseHolder):
     def grant(self):
         """Returns the candidate's key.  Some ids have fewer than 16 digits."""
         self.lease = self.rng.getrandbits(63)
-        self.etcd("lease/grant", ID=str(self.lease), TTL=self.ttl)
+        # A late copy could grant the id again after the lease's end, as in etcd.  A keepalive would then prove nothing.
+        self.send("POST", "/v3/lease/grant", {"ID": str(self.lease), "TTL": self.ttl}, tries=1)
         return b64(f"{self.lock}/{self.lease:x}")
 
     def read_queue(self):

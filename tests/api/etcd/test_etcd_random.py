@@ -279,6 +279,11 @@ class SameAsEtcd(unittest.TestCase):
             ("/v3/kv/lease/revoke", '{"ID":"1"}'),
             ("/v3/lease/timetolive", '{"ID":"1"}'),
             ("/v3/lease/grant", '{"ID":"9007199254740993","TTL":5}'),
+            # The id of an ended lease is free again, and its keys stay deleted.
+            ("/v3/kv/put", '{"key":"eA==","lease":9007199254740993}'),
+            ("/v3/kv/lease/revoke", '{"ID":"9007199254740993"}'),
+            ("/v3/lease/grant", '{"ID":"9007199254740993","TTL":999}'),
+            ("/v3/kv/range", '{"key":"eA=="}'),
         ]:
             responses = [connection.request("POST", path, body) for connection in connections]
             self.assertEqual(*map(gateway_outcome, responses), body)
