@@ -288,6 +288,10 @@ class OneNode(unittest.TestCase):
             self.assertEqual([change["revision"] for page in found for change in page["changes"]], [rare])
             self.assertEqual([page["count"] for page in pages(node, "key=rare")], [1])
             self.assertEqual(db.request("GET", "/history", key="large")["count"], 1)
+            # An undo with nothing to do fails only if no page has the prefix.
+            undo = "revert", f"--undo={rare + 1}", f"--endpoints={node.url}", "--timeout=60s"
+            self.assertEqual(run(*undo, "--prefix=rare").returncode, 0)
+            self.assertIn("no key with this prefix", run(*undo, "--prefix=rear").stderr)
 
             began = time.monotonic()
             lines = run("history", "--prefix=many/", f"--endpoints={node.url}", "--timeout=60s").stdout.splitlines()
