@@ -460,13 +460,16 @@ class Pull(Folders):
 
 class Both(Folders):
     def test_delete_empties_an_unrelated_target_only_with_yes(self) -> None:
-        self.put({"prod/a": b"1"})
+        self.put({"prod/a": b"secret"})
         fill(self.source, {"a": b"2"})
-        fill(self.target, {"README": b""})
+        fill(self.target, {"README": b"secret"})
         for command in self.push, self.pull:
             for flags in [], ["--dry-run"]:
                 self.refused(command, "no name in common .* add --yes", "--delete", *flags)
-        self.assertIn(f"--- {self.prefix}prod/a\n", self.push("--delete", "--dry-run", status=2).stdout)
+        for command, path in (self.push, self.prefix + "prod/a"), (self.pull, self.target / "README"):
+            preview = command("--delete", "--dry-run", status=2)
+            self.assertIn(f"delete\t{path}\n", preview.stdout)
+            self.assertNotIn("secret", preview.stdout + preview.stderr)
         self.push("--delete", "--yes")
         self.pull("--delete", "--yes")
         self.assertEqual((self.keys(), files_of(self.target)), ({"a": b"2"}, {"a": b"2"}))

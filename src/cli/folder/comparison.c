@@ -200,13 +200,14 @@ bool comparison_only_shows(const struct client_flags *flags)
     return flags->dry_run || flags->check;
 }
 
-static void print_differences(const struct comparison *c, const struct client_flags *flags)
+static void print_differences(const struct comparison *c, const struct client_flags *flags,
+                              bool with_values)
 {
     size_t shown =
         comparison_only_shows(flags) || c->n < APPLIED_SHOWN_MAX ? c->n : APPLIED_SHOWN_MAX;
     for (size_t i = 0; i < shown && !ferror(stdout); i++) {
         const struct difference *d = &c->differences[i];
-        if (flags->dry_run) {
+        if (with_values) {
             print_diff(c, flags, d);
         } else {
             fputs(action_of(d), stdout);
@@ -267,8 +268,9 @@ static int compare_and_apply(struct session *session, const struct direction *di
     if (!find_differences(c, flags))
         return COMMAND_USAGE;
     if (!flags->yes && deletes_unrelated(c)) {
+        /* The target is probably not the intended one, and its values may be secret. */
         if (comparison_only_shows(flags) && !flags->json)
-            print_differences(c, flags);
+            print_differences(c, flags, false);
         fflush(stdout);
         print_failure("%s has no name in common with %s, so --delete would remove all its %s, such "
                       "as %s; nothing was changed; if you want that, add --yes",
@@ -282,7 +284,7 @@ static int compare_and_apply(struct session *session, const struct direction *di
     if (status == COMMAND_OK && flags->json) {
         print_json(c, flags);
     } else if (status == COMMAND_OK) {
-        print_differences(c, flags);
+        print_differences(c, flags, flags->dry_run);
         print_summary(c, flags);
     }
     fflush(stdout);
