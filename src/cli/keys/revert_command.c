@@ -119,45 +119,72 @@ static int show_reverted(struct session *session, const struct holdfast_result *
     return COMMAND_FAILED;
 }
 
-/* Returns true if the history certainly has no change of the keys that `revert` selects. */
-static bool has_no_history(struct session *session, const struct holdfast_revert *revert)
+/* Returns the newest change in `page` whose revision is at most `revision`, or NULL. */
+static const struct holdfast_past_change *newest_up_to(const struct holdfast_result *page,
+                                                       uint64_t revision)
+{
+    for (size_t i = 0; i < page->count; i++)
+        if (page->changes[i].kv.revision <= revision)
+            return &page->changes[i];
+    return NULL;
+}
+
+/* Finds out whether the history has a change of the keys that `revert` selects.  For an undo, only
+ * a change in its revision counts.  Returns the exit status, and prints the error of a request. */
+static int look_for_change(struct session *session, const struct holdfast_revert *revert,
+                           bool *is_found)
 {
     struct holdfast_history history = HOLDFAST_HISTORY_INIT;
     history.key = revert->key;
     history.prefix = revert->prefix;
     history.keys_only = true;
-    history.limit = 1;
-    struct holdfast_result *page = holdfast_history(session->db, &history, &session->call);
-    while (page->error == HOLDFAST_OK && page->count == 0 && page->more) {
+    uint64_t newest = revert->undo != 0 ? revert->undo : UINT64_MAX;
+    const struct holdfast_past_change *change;
+    struct holdfast_result *page = NULL;
+    do {
         struct holdfast_result *previous = page;
-        history.cursor = previous->cursor;
+        history.cursor = previous != NULL ? previous->cursor : NULL;
         page = holdfast_history(session->db, &history, &session->call);
         holdfast_result_free(previous);
-    }
-    bool is_empty = page->error == HOLDFAST_OK && page->count == 0;
+        if (page->error != HOLDFAST_OK)
+            return client_fail(session, page);
+        change = newest_up_to(page, newest);
+    } while (change == NULL && page->more);
+    *is_found = change != NULL && change->kv.revision >= revert->undo;
     holdfast_result_free(page);
-    return is_empty;
+    return COMMAND_OK;
 }
 
-/* Ends a revert whose preview found nothing to change, frees `preview`, and returns the exit
- * status.  A key without a history is an error: it was probably mistyped, or was meant as a prefix.
- * So is the prefix of an undo, because the revision cannot have changed any of its keys. */
-static int finish_unchanged(struct session *session, const struct holdfast_revert *revert,
-                            struct holdfast_result *preview)
+static int fail_unrelated(const struct holdfast_revert *revert)
 {
-    int status = show_reverted(session, preview);
-    holdfast_result_free(preview);
-    if (revert->key.size > 0)
-        return status == COMMAND_OK && has_no_history(session, revert)
-                   ? client_no_history(revert->key)
-                   : status;
-    if (revert->undo == 0 || revert->all || !has_no_history(session, revert))
-        return session->flags.dry_run ? COMMAND_OK : status;
+    bool is_key = revert->key.size > 0;
+    if (revert->undo == 0)
+        return client_no_history(revert->key);
     fflush(stdout);
-    print_failure("the history has no key with this prefix, so nothing was undone; check its "
-                  "spelling");
-    client_explain_quoted(revert->prefix);
+    print_failure("revision %" PRIu64 " changed %s, so nothing was undone; %s", revert->undo,
+                  is_key ? "no such key" : "no key with this prefix",
+                  is_key ? "for a prefix, use --prefix" : "check the prefix and the revision");
+    client_explain_quoted(is_key ? revert->key : revert->prefix);
     return COMMAND_FAILED;
+}
+
+/* Ends a revert whose preview found nothing to change, and returns the exit status.  The keys may
+ * have their earlier values already.  But a key without a history was probably mistyped, or was
+ * meant as a prefix.  So were the keys of an undo, if its revision changed none of them. */
+static int finish_unchanged(struct session *session, const struct holdfast_revert *revert,
+                            const struct holdfast_result *preview)
+{
+    bool is_key = revert->key.size > 0, is_related = true;
+    bool may_be_mistyped = is_key || (revert->undo != 0 && !revert->all);
+    int status = COMMAND_OK;
+    if (may_be_mistyped && preview->reverted->skipped == 0)
+        status = look_for_change(session, revert, &is_related);
+    if (status != COMMAND_OK)
+        return status;
+    status = show_reverted(session, preview);
+    if (!is_related)
+        return fail_unrelated(revert);
+    return session->flags.dry_run && !is_key ? COMMAND_OK : status;
 }
 
 static int apply(struct session *session, const struct holdfast_revert *revert)
@@ -210,7 +237,7 @@ int client_revert(struct session *session, int argc, char **argv)
         return COMMAND_USAGE;
     if (flags->to == NULL && flags->undo == 0)
         return usage_error("revert needs --to=WHEN, such as --to=15m, or --undo=REVISION; holdfast "
-                           "history shows the revisions");
+                           "history --prefix=PREFIX shows the revisions");
     if (flags->undo != 0 && (flags->to != NULL || flags->force))
         return usage_error("--undo cannot be combined with --to or --force");
     if (argc == 1)
@@ -230,8 +257,11 @@ int client_revert(struct session *session, int argc, char **argv)
         return fail_preview(session, keys, preview);
     for (int action = HOLDFAST_REVERT_PUT; !flags->json && action <= HOLDFAST_REVERT_SKIP; action++)
         print_action(flags, preview->reverted, (enum holdfast_revert_action)action);
-    if (preview->reverted->put + preview->deleted == 0)
-        return finish_unchanged(session, &revert, preview);
+    if (preview->reverted->put + preview->deleted == 0) {
+        int status = finish_unchanged(session, &revert, preview);
+        holdfast_result_free(preview);
+        return status;
+    }
     describe_preview(flags, preview->reverted, text, sizeof text);
     /* Use the target revision that the preview reported, instead of resolving --to again.  An age
      * such as 15m would name a later revision by the time the user has confirmed. */

@@ -288,16 +288,17 @@ class OneNode(unittest.TestCase):
             self.assertEqual([change["revision"] for page in found for change in page["changes"]], [rare])
             self.assertEqual([page["count"] for page in pages(node, "key=rare")], [1])
             self.assertEqual(db.request("GET", "/history", key="large")["count"], 1)
-            # An undo with nothing to do fails only if no page has the prefix.
-            undo = "revert", f"--undo={rare + 1}", f"--endpoints={node.url}", "--timeout=60s"
-            self.assertEqual(run(*undo, "--prefix=rare").returncode, 0)
-            self.assertIn("no key with this prefix", run(*undo, "--prefix=rear").stderr)
 
             began = time.monotonic()
             lines = run("history", "--prefix=many/", f"--endpoints={node.url}", "--timeout=60s").stdout.splitlines()
             print(f"{len(lines)} changes in {time.monotonic() - began:.3f} s")
             keys = [f"many/{i:07}" for i in reversed(range(CHANGES // 2))]
             self.assertTrue([line.split("\t")[3] for line in lines] == keys + keys)
+
+            # An undo that has nothing to do looks for its revision on all pages.
+            flags = "--prefix=rare", "--yes", f"--endpoints={node.url}", "--timeout=60s"
+            statuses = [run("revert", f"--undo={revision}", *flags).returncode for revision in (rare, rare, rare + 1)]
+            self.assertEqual(statuses, [0, 0, 1])
 
 
 if __name__ == "__main__":

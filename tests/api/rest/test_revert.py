@@ -11,6 +11,7 @@ import subprocess
 from support.auth import ROOT, expect_status, make_token, root_file, set_role
 from support.cluster import HANG_S, PROGRAM, SharedCluster, ask, holdfast, main, wait_for
 from support.commands import run
+from support.stand_in import serving
 
 
 def counts(response):
@@ -316,15 +317,34 @@ class Revert(SharedCluster):
         self.assertEqual((status, self.contents()), (1, {"b": "new"}))
         self.assertIn(f'not reverted: "{self.prefix}b";', output)
 
-    def test_an_undo_may_be_repeated_but_fails_with_a_mistyped_prefix(self):
-        undo = f"--undo={self.db.put(self.prefix + 'a', 'bad')}"
-        mistyped = self.command(undo, f"--prefix=x{self.prefix}", "--yes")
-        self.assertEqual((mistyped.returncode, self.contents()), (1, {"a": "bad"}))
-        self.assertIn("no key with this prefix", mistyped.stderr)
-        for _ in range(2):
-            self.assertEqual(
-                (self.command(undo, f"--prefix={self.prefix}", "--yes").returncode, self.contents()), (0, {})
-            )
+    def test_an_undo_may_be_repeated_but_fails_with_keys_that_its_revision_did_not_change(self):
+        self.put("earlier", "1")
+        revision = self.put("prod/a", "bad")
+        self.put("later", "2")
+        undo, p, others = f"--undo={revision}", self.prefix, {"earlier": "1", "later": "2"}
+        for name in "mistyped", "earlier", "later":
+            for keys, text in (f"--prefix={p}{name}", "no key with this prefix"), (p + name, "no such key"):
+                for flag in "--yes", "--dry-run":
+                    wrong = self.command(undo, keys, flag)
+                    self.assertEqual(wrong.returncode, 1, (keys, flag))
+                    self.assertIn(f"revision {revision} changed {text}", wrong.stderr)
+        self.assertEqual(self.contents(), others | {"prod/a": "bad"})
+        for keys in f"--prefix={p}prod/", f"--prefix={p}", p + "prod/a":
+            self.assertEqual((self.command(undo, keys, "--yes").returncode, self.contents()), (0, others), keys)
+
+    def test_an_undo_that_cannot_check_its_keys_fails(self):
+        def answer(request):
+            if request.path.startswith("/revert"):
+                request.rfile.read(int(request.headers["Content-Length"]))
+                request.send_response(200)
+                request.end_headers()
+                request.wfile.write(preview)
+
+        revision = self.db.put("elsewhere", "bad")
+        preview = self.post(undo=revision, dry_run=True).body
+        with serving(0, answer) as port:
+            ran = run("revert", f"--undo={revision}", "--prefix=p", f"--endpoints=127.0.0.1:{port}", "--timeout=1s")
+        self.assertEqual((ran.returncode, ran.stdout), (3, ""))
 
     def test_delete_prints_an_undo_that_works_when_pasted(self):
         prefix = self.prefix + "it's $HOME/"
