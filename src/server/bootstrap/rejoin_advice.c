@@ -276,7 +276,7 @@ void server_advise_on_fence(const struct process *process, const char *raft_addr
         "to set this node's data aside and join the newer cluster, stop it and run this",
         server_rejoin_command(process, raft_addr, NULL));
     log_and_free_command(
-        "to continue with the old cluster instead, stop all nodes of the newer one and "
-        "this node, run this, and start this node again",
+        "to continue with the old cluster instead, stop all nodes of the newer one, move their "
+        "data aside, stop this node, run this, and start this node again",
         server_tool_command("resume", process->path));
 }

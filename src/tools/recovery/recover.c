@@ -142,7 +142,7 @@ static bool confirm(void *arg, const struct recovery *found)
                found->cluster_version, cluster_version_supported());
     char backup[BACKUP_ADVICE_MAX];
     const struct raft_position last = { .index = found->last, .term = found->last_term };
-    doctor_advise_on_backup(last, dialogue->backup_end, backup);
+    doctor_advise_on_backup(last, dialogue->backup_end, found->identity.lineage, backup);
     printf("\nBefore you give up any writes, note that %s\n", backup);
     dialogue->confirmed = ask_confirmation(dialogue->flags);
     return dialogue->confirmed;

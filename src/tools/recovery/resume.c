@@ -97,8 +97,11 @@ static int run(const struct options *options)
     else
         printf(
             "resumed: this node is no longer fenced.  First stop all nodes of the newer cluster,\n"
-            "including the one at %s.  Then %s.\n"
-            "It does not have the writes that the newer cluster has accepted.\n",
+            "including the one at %s, and move their data directories aside.\n"
+            "With that data, they would serve as a second cluster.\n"
+            "Then %s.\n"
+            "It lacks the newer cluster's writes, and its revisions and fencing tokens are lower:\n"
+            "reset the highest token in each resource that remembers one.\n",
             stored.fenced_by,
             is_damaged ? "run holdfast recover, because this node is damaged"
                        : "start this node with its previous flags");

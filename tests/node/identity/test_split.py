@@ -4,9 +4,10 @@ import os
 import re
 import shutil
 import unittest
+from datetime import UTC, datetime
 
 from support import advice
-from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, main, wait_for
+from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, ask, main, wait_for
 from support.commands import backup, doctor_problems, output_of, run
 from support.disk_faults import flip
 from support.members import Joiner, lead, settle, wait_fenced, wait_members
@@ -110,6 +111,51 @@ class Split(unittest.TestCase):
             wait_members(cluster, [node.name for node in cluster.nodes])
             self.assertEqual(len({node.status()["lineage"] for node in cluster.nodes}), 1)
             wait_for("the alarm ends", lambda: "split" not in alarms(survivor))
+
+    def test_going_back_as_the_messages_say_leaves_one_cluster(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
+            survivor, *old = settle(cluster)
+            for node in cluster.nodes:
+                node.kill()
+            recover(survivor)
+            for node in [node.start() for node in old]:
+                wait_fenced(node)
+            self.assertRegex(doctor_problems(old[0]), "to go back.*move their data directories aside")
+            self.expect_fence(*old)
+            survivor.stop()
+            for node in old:
+                self.assertIn("move their data aside", node.log())
+                printed = advice.paste(advice.logged(node)[-1]).stdout
+                self.assertRegex(printed, "(?s)move their data directories aside.*fencing tokens are lower")
+            os.rename(survivor.data, survivor.data + ".retired")
+            for node in old:
+                wait_for("it answers", node.start().status)
+            self.assertEqual(ask(old[0], "PUT", "/kv/back", {"value": "1"}).status, 200)
+
+            self.assertIn("start it again with its own flags", doctor_problems(old[0]))
+            self.assertEqual(survivor.start().process.wait(HANG_S), 77, "it is refused")
+            survivor.launch(advice.shell(advice.logged(survivor)[-1]))
+            wait_members(cluster, [node.name for node in cluster.nodes])
+            self.assertEqual(ask(survivor, "GET", "/kv/back").json()["value"], "1")
+
+    def test_a_backup_from_before_a_restore_is_not_advised_for_its_higher_entry(self):
+        with Cluster(2, environment=STABLE_LEADER) as cluster:
+            node = settle(cluster)[0]
+            file = save(node)
+            for each in cluster.nodes:
+                each.kill()
+            self.assertRegex(run("recover", *alone(node), input="").stdout, r"an entry after \d+, restore it")
+            for each in cluster.nodes:
+                shutil.rmtree(each.data)
+                output_of("restore", file, *each.flags())
+                each.start()
+            node, lost = settle(cluster)
+            founded = datetime.fromtimestamp(int(node.status()["lineage"].split("/")[1]) // 1000, UTC)
+            condition = rf"an entry after \d+ and a revision that was written after .* {founded:%FT%T}"
+            lost.kill()
+            wait_for("the doctor names the time", lambda: re.search(condition, doctor_problems(node)))
+            node.stop()
+            self.assertRegex(run("recover", *alone(node), input="").stdout, condition)
 
     def test_a_fenced_node_is_recovered_only_after_resume(self):
         with Cluster(2, environment=STABLE_LEADER) as cluster:

@@ -3,6 +3,7 @@
  * clusters. */
 #include <tools/doctor/cluster/doctor_recovery.h>
 
+#include <base/encoding/text.h>
 #include <tools/doctor/cluster/doctor_identity.h>
 
 #include <inttypes.h>
@@ -53,8 +54,14 @@ struct raft_position doctor_backup_end(const struct observed_cluster *cluster)
 #define ON_EACH_NODE " (on each node, with its flags and an empty data directory)"
 
 void doctor_advise_on_backup(struct raft_position last, struct raft_position backup_end,
-                             char out[BACKUP_ADVICE_MAX])
+                             struct lineage lineage, char out[BACKUP_ADVICE_MAX])
 {
+    /* A backup from before a restore can have a higher entry, and yet none of the later writes. */
+    char since[TEXT_TIME_MAX + 96] = "";
+    if (lineage.founded_ms != 0)
+        snprintf(since, sizeof since,
+                 " and a revision that was written after the restore or recovery of %s",
+                 TIME_TEXT(lineage.founded_ms));
     if (raft_is_before(last, backup_end))
         snprintf(out, BACKUP_ADVICE_MAX,
                  "THE CONTINUOUS BACKUP HAS MORE, at least up to entry %" PRIu64 ": check it with "
@@ -65,6 +72,6 @@ void doctor_advise_on_backup(struct raft_position last, struct raft_position bac
         snprintf(out, BACKUP_ADVICE_MAX,
                  "a backup may have more: if PATH is a backup of this cluster, and holdfast doctor "
                  "--backup=PATH shows an entry after %" PRIu64
-                 ", restore it with holdfast restore PATH" ON_EACH_NODE,
-                 last.index);
+                 "%s, restore it with holdfast restore PATH" ON_EACH_NODE,
+                 last.index, since);
 }

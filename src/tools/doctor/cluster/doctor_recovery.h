@@ -4,6 +4,7 @@
 
 #include <raft/raft.h>
 #include <tools/doctor/cluster/observed_cluster.h>
+#include <wire/node_identity.h>
 
 /* Returns true if a node whose log ends at `a` is a better choice for recovery than a node whose
  * log ends at `b`.  `a_key` and `b_key` are the nodes' ids or addresses.  If the logs end at the
@@ -21,8 +22,9 @@ struct raft_position doctor_backup_end(const struct observed_cluster *cluster);
 
 enum { BACKUP_ADVICE_MAX = 400 };
 /* Writes the advice that must go with every recovery of a node whose log ends at `last`: to restore
- * the backup if `backup_end` is later, and otherwise how to compare the two. */
+ * the backup if `backup_end` is later, and otherwise how to compare the two.  `lineage` is that of
+ * the node's cluster. */
 void doctor_advise_on_backup(struct raft_position last, struct raft_position backup_end,
-                             char out[BACKUP_ADVICE_MAX]);
+                             struct lineage lineage, char out[BACKUP_ADVICE_MAX]);
 
 #endif

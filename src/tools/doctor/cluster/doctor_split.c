@@ -97,9 +97,9 @@ static bool report_fence(struct report *report, const struct observed_cluster *a
     snprintf(advice, sizeof advice,
              "to keep the newer cluster, stop each fenced node, move its data directory aside, and "
              "start it with --join=%s instead of --peers; to go back to the old cluster, which "
-             "lacks the newer one's writes, stop all nodes of the newer one, then stop each fenced "
-             "node, run holdfast resume with its flags, and start it again; each fenced node's log "
-             "has both commands",
+             "lacks the newer one's writes, stop all nodes of the newer one and move their data "
+             "directories aside, then stop each fenced node, run holdfast resume with its flags, "
+             "and start it again; each fenced node's log has both commands",
              newer_at);
     problem(report, "cluster", advice,
             "alarm split: the old cluster has no leader, and its members that have found a "
