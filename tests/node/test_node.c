@@ -3,6 +3,7 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
+#include <base/arithmetic.h>
 #include <base/error_text.h>
 #include <base/log.h>
 #include <node/shared/node_private.h>
@@ -613,6 +614,19 @@ static uint32_t random_below(uint32_t n)
     return (uint32_t)(rng >> 33) % n;
 }
 
+enum { FAULTY_NODES_MAX = 5 };
+static uint64_t held_since_ms[FAULTY_NODES_MAX], longest_hold_ms;
+
+static void hold_disk(struct cluster *cluster, uint32_t i, bool held)
+{
+    uint64_t now_ms = cluster_now(cluster);
+    if (held_since_ms[i] != 0)
+        longest_hold_ms = max_u64(longest_hold_ms, now_ms - held_since_ms[i]);
+    if (!held || held_since_ms[i] == 0)
+        held_since_ms[i] = held ? now_ms : 0;
+    cluster_hold_disk(cluster, i, held);
+}
+
 static void inject_fault(struct cluster *cluster, uint32_t n)
 {
     uint32_t i = random_below(n), j = random_below(n);
@@ -639,10 +653,10 @@ static void inject_fault(struct cluster *cluster, uint32_t n)
         cluster_set_loss(cluster, random_below(20));
         break;
     case 8:
-        cluster_hold_disk(cluster, i, true);
+        hold_disk(cluster, i, true);
         break;
     default:
-        cluster_hold_disk(cluster, i, false);
+        hold_disk(cluster, i, false);
         break;
     }
 }
@@ -652,7 +666,7 @@ static void heal(struct cluster *cluster, uint32_t n)
     cluster_set_loss(cluster, 0);
     for (uint32_t i = 0; i < n; i++) {
         cluster_isolate(cluster, i, false);
-        cluster_hold_disk(cluster, i, false);
+        hold_disk(cluster, i, false);
         cluster_restart(cluster, i);
     }
 }
@@ -685,7 +699,7 @@ static void check_writer(struct cluster *cluster, struct writer *writer, uint32_
 static void one_seed(uint64_t seed)
 {
     rng = seed;
-    uint32_t n = seed % 2 == 0 ? 3 : 5;
+    uint32_t n = seed % 2 == 0 ? 3 : FAULTY_NODES_MAX;
     struct cluster_options options = { .n = n,
                                        .seed = seed,
                                        .delay_min_ms = 1,
@@ -697,7 +711,7 @@ static void one_seed(uint64_t seed)
     struct cluster *cluster = cluster_new(&options);
     static struct writer writers[WRITERS];
     memset(writers, 0, sizeof writers);
-    uint64_t began_ms = cluster_now(cluster);
+    longest_hold_ms = 0;
     bool had_leader = false;
     for (int round = 0; round < 120; round++) {
         for (uint32_t w = 0; w < WRITERS; w++)
@@ -709,9 +723,8 @@ static void one_seed(uint64_t seed)
     }
     heal(cluster, n);
     /* The first election needs every founder, so its timeout is up to four times the longest write
-     * of any disk (raft/timers.c).  A held disk may have taken as long as the faults. */
-    uint64_t first_election_ms = had_leader ? 0 : 4 * (cluster_now(cluster) - began_ms);
-    cluster_run(cluster, 3000 + first_election_ms);
+     * of any disk (raft/timers.c). */
+    cluster_run(cluster, had_leader ? 3000 : max_u64(3000, 1000 + 4 * longest_hold_ms));
     ck_assert_msg(cluster_leader(cluster) >= 0, "seed %d: a leader after healing", (int)seed);
     for (uint32_t w = 0; w < WRITERS; w++)
         check_writer(cluster, &writers[w], w, n, seed);

@@ -25,6 +25,7 @@ static uint64_t last_request, last_lease;
 
 static struct hold {
     uint64_t token, asked_us, from_us, until_us;
+    uint64_t outage_us; /* mistaken_outage_us at `from_us` */
 } holds[HOLDS_MAX];
 static uint32_t n_holds;
 static uint64_t mistaken_outage_us; /* when the latest was committed */
@@ -39,7 +40,7 @@ struct copy {
 
 static bool may_follow(const struct hold *earlier, const struct hold *later)
 {
-    return earlier->until_us <= later->from_us || earlier->asked_us < mistaken_outage_us;
+    return earlier->until_us <= later->from_us || earlier->asked_us < later->outage_us;
 }
 
 static void take_lock(struct real_world *w, struct client *client, uint64_t token)
@@ -47,7 +48,7 @@ static void take_lock(struct real_world *w, struct client *client, uint64_t toke
     MUST(n_holds < HOLDS_MAX, "the simulator has too few holds");
     struct hold *new = client->hold = &holds[n_holds++];
     *new = (struct hold){ token, client->begun_us, w->now_us,
-                          client->begun_us + real_lease_promised_us(w) };
+                          client->begun_us + real_lease_promised_us(w), mistaken_outage_us };
     for (const struct hold *old = holds; old < new; old++)
         MUST(old->token < token ? may_follow(old, new) : may_follow(new, old),
              "I22: the lock is held with tokens %" PRIu64 " and %" PRIu64, old->token, token);

@@ -499,8 +499,9 @@ void real_split_play(struct real_world *w, void (*must_write)(struct real_world 
     if (second.scene == SCENE_OLDER)
         lineage.founded_ms = old.founded_ms - 1;
     found_second(w, lineage);
-    uint64_t stop_us =
-        1000 * node_election_ms(w->node[leader].node) + growth_us + 2500000; /* and two reports */
+    uint64_t election_us = max_u64(1000 * node_election_ms(w->node[leader].node),
+                                   2000 * (uint64_t)RETRY_MIN_MS + growth_us);
+    uint64_t stop_us = election_us + 2500000; /* and two reports */
     if (second.scene == SCENE_LOST)
         play_lost(w, members, stop_us);
     else if (second.scene == SCENE_SUDDEN)
