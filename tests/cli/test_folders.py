@@ -470,6 +470,8 @@ class Both(Folders):
             preview = command("--delete", "--dry-run", status=2)
             self.assertIn(f"delete\t{path}\n", preview.stdout)
             self.assertNotIn("secret", preview.stdout + preview.stderr)
+        for command in self.push, self.pull:
+            self.assertNotIn("-secret", command("--delete", "--dry-run", "--yes").stdout)
         self.push("--delete", "--yes")
         self.pull("--delete", "--yes")
         self.assertEqual((self.keys(), files_of(self.target)), ({"a": b"2"}, {"a": b"2"}))
@@ -488,7 +490,7 @@ class Both(Folders):
             '--- /dev/null\n+++ "source/add\\x1bed"\n@@ -0,0 +1,1 @@\n+y\n\\ No newline at end of file\n'
             f"--- {keys}binary\n+++ source/binary\nbinary: 1 B, then 2 B\n"
             f"--- {keys}changed\n+++ source/changed\n@@ -17,4 +17,4 @@\n 16\n 17\n 18\n-19\n+\\x1b[2J\n"
-            f"--- {keys}deleted\n+++ /dev/null\n@@ -1,1 +0,0 @@\n-x\n"
+            f"--- {keys}deleted\n+++ /dev/null\n"
             f"would write 3, delete 1, revision {revision}\n",
         )
         without_diff = self.push("--dry-run", env={**os.environ, "PATH": str(self.home)})

@@ -180,12 +180,15 @@ static void print_diff(const struct comparison *c, const struct client_flags *fl
 {
     print_path("--- ", c->target, d->before);
     print_path("+++ ", c->source, d->after);
-    if (d->before != NULL && d->after != NULL && has_other_permissions(flags, d->before))
+    /* With a prefix that is too short, what would be deleted may be other people's secrets. */
+    if (d->after == NULL)
+        return;
+    if (d->before != NULL && has_other_permissions(flags, d->before))
         printf("permissions: %o, then %o\n", (unsigned)d->before->permissions, flags->permissions);
     if (d->before != NULL && d->before->value == NULL)
         puts("the file is unreadable, or too large to show");
     else
-        diff_print(value_of(d->before), value_of(d->after));
+        diff_print(value_of(d->before), blob_slice(d->after->value));
 }
 
 static const char *action_of(const struct difference *d)
@@ -268,7 +271,7 @@ static int compare_and_apply(struct session *session, const struct direction *di
     if (!find_differences(c, flags))
         return COMMAND_USAGE;
     if (!flags->yes && deletes_unrelated(c)) {
-        /* The target is probably not the intended one, and its values may be secret. */
+        /* The source may be the wrong one too, so show none of its values. */
         if (comparison_only_shows(flags) && !flags->json)
             print_differences(c, flags, false);
         fflush(stdout);

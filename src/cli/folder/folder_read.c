@@ -169,8 +169,7 @@ static bool add_target(struct walk *walk, int folder, const char *part,
     file->permissions = status.st_mode & 07777;
     file->owner = status.st_uid;
     file->group = status.st_gid;
-    bool is_compared =
-        listing_find(walk->keys, file->name) != NULL || (flags->deletes && flags->dry_run);
+    bool is_compared = listing_find(walk->keys, file->name) != NULL;
     /* A file that cannot be read counts as different. */
     if (is_compared && file->kind == LISTED_PLAIN && status.st_size <= VALUE_SIZE_MAX)
         file->value = read_file(folder, part, (size_t)status.st_size, &why);
