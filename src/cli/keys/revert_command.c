@@ -161,9 +161,9 @@ static int fail_unrelated(const struct holdfast_revert *revert)
     if (revert->undo == 0)
         return client_no_history(revert->key);
     fflush(stdout);
-    print_failure("revision %" PRIu64 " changed %s, so nothing was undone; %s", revert->undo,
-                  is_key ? "no such key" : "no key with this prefix",
-                  is_key ? "for a prefix, use --prefix" : "check the prefix and the revision");
+    print_failure("revision %" PRIu64 " changed %s, so nothing was undone; check both%s",
+                  revert->undo, is_key ? "no key of this name" : "no key with this prefix",
+                  is_key ? ", and for a prefix, use --prefix" : "");
     client_explain_quoted(is_key ? revert->key : revert->prefix);
     return COMMAND_FAILED;
 }

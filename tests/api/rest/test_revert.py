@@ -323,7 +323,7 @@ class Revert(SharedCluster):
         self.put("later", "2")
         undo, p, others = f"--undo={revision}", self.prefix, {"earlier": "1", "later": "2"}
         for name in "mistyped", "earlier", "later":
-            for keys, text in (f"--prefix={p}{name}", "no key with this prefix"), (p + name, "no such key"):
+            for keys, text in (f"--prefix={p}{name}", "no key with this prefix"), (p + name, "no key of this"):
                 for flag in "--yes", "--dry-run":
                     wrong = self.command(undo, keys, flag)
                     self.assertEqual(wrong.returncode, 1, (keys, flag))
