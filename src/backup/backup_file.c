@@ -135,6 +135,7 @@ static enum err check_contents(struct backup_file *backup)
                     "with: holdfast backup FILE",
                     backup->path, verifier.fault.text);
     backup->info = verifier.info;
+    backup->cluster = verifier.cluster;
     backup->origin = verifier.origin;
     const char *fault = backup_file_check_index(backup->info.index, backup->info.term);
     if (fault == NULL)

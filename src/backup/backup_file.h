@@ -27,8 +27,9 @@ struct backup_position {
 struct backup_file {
     const char *path;
     struct snapshot_info info;
-    /* The id of the first cluster that held this data, before any restore or recovery. */
-    uint64_t origin;
+    /* The ids of the cluster that made the backup, and of the first cluster that held this data,
+     * before any restore or recovery. */
+    uint64_t cluster, origin;
     /* True if a SHA-256 was found, in FILE.sha256 or at the end of the file, and has matched. */
     bool has_sha256;
     /* Gives access to the backup's keys and history.  Never write to it. */

@@ -228,6 +228,8 @@ int doctor_backup(struct report *report, const char *path, uint64_t run, uint64_
     else
         check_full_backups(report, path);
     enum err err = backup_source_open(path, NULL, run, &source);
+    if (err == OK)
+        passed(report, "cluster", "the data is from the cluster %016" PRIx64, source.file.cluster);
     if (err == OK && source.folder != NULL)
         err = backup_source_read(&source, describe_newest, report);
     else if (err == OK)

@@ -140,9 +140,10 @@ static bool confirm(void *arg, const struct recovery *found)
                "run nor join\nthe new cluster.  To keep the version, recover with the older "
                "release.\n",
                found->cluster_version, cluster_version_supported());
-    char backup[BACKUP_ADVICE_MAX];
+    char backup[BACKUP_ADVICE_MAX], cluster[17];
+    snprintf(cluster, sizeof cluster, "%016" PRIx64, found->identity.cluster);
     const struct raft_position last = { .index = found->last, .term = found->last_term };
-    doctor_advise_on_backup(last, dialogue->backup_end, found->identity.lineage, backup);
+    doctor_advise_on_backup(last, dialogue->backup_end, cluster, found->identity.lineage, backup);
     printf("\nBefore you give up any writes, note that %s\n", backup);
     dialogue->confirmed = ask_confirmation(dialogue->flags);
     return dialogue->confirmed;

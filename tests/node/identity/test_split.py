@@ -120,6 +120,9 @@ class Split(unittest.TestCase):
             recover(survivor)
             for node in [node.start() for node in old]:
                 wait_fenced(node)
+            abandoned = run("doctor", f"--backup={save(survivor)}").stdout
+            self.assertIn(f"from the cluster {survivor.status()['cluster_id']}", abandoned)
+            self.assertNotIn(old[0].status()["cluster_id"], abandoned)
             self.assertRegex(doctor_problems(old[0]), "to go back.*move their data directories aside")
             self.expect_fence(*old)
             survivor.stop()
@@ -144,14 +147,18 @@ class Split(unittest.TestCase):
             file = save(node)
             for each in cluster.nodes:
                 each.kill()
-            self.assertRegex(run("recover", *alone(node), input="").stdout, r"an entry after \d+, restore it")
+            first = re.search(r"from the cluster (\w+)", run("doctor", f"--backup={file}").stdout)[1]
+            plain = rf"this cluster, {first}, .* an entry after \d+, restore it"
+            self.assertRegex(run("recover", *alone(node), input="").stdout, plain)
             for each in cluster.nodes:
                 shutil.rmtree(each.data)
                 output_of("restore", file, *each.flags())
                 each.start()
             node, lost = settle(cluster)
             founded = datetime.fromtimestamp(int(node.status()["lineage"].split("/")[1]) // 1000, UTC)
-            condition = rf"an entry after \d+ and a revision that was written after .* {founded:%FT%T}"
+            second = node.status()["cluster_id"]
+            self.assertIn(f"from the cluster {second}", run("doctor", f"--backup={save(node)}").stdout)
+            condition = rf"this cluster, {second}, .* a revision that was written after .* {founded:%FT%T}"
             lost.kill()
             wait_for("the doctor names the time", lambda: re.search(condition, doctor_problems(node)))
             node.stop()

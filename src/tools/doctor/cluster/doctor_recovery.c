@@ -54,9 +54,11 @@ struct raft_position doctor_backup_end(const struct observed_cluster *cluster)
 #define ON_EACH_NODE " (on each node, with its flags and an empty data directory)"
 
 void doctor_advise_on_backup(struct raft_position last, struct raft_position backup_end,
-                             struct lineage lineage, char out[BACKUP_ADVICE_MAX])
+                             const char *cluster, struct lineage lineage,
+                             char out[BACKUP_ADVICE_MAX])
 {
-    /* A backup from before a restore can have a higher entry, and yet none of the later writes. */
+    /* Another cluster's backup can have a higher entry, and yet lack this one's writes.  The id
+     * alone cannot exclude it, because two restores of one backup get the same id. */
     char since[TEXT_TIME_MAX + 96] = "";
     if (lineage.founded_ms != 0)
         snprintf(since, sizeof since,
@@ -70,8 +72,8 @@ void doctor_advise_on_backup(struct raft_position last, struct raft_position bac
                  backup_end.index);
     else
         snprintf(out, BACKUP_ADVICE_MAX,
-                 "a backup may have more: if PATH is a backup of this cluster, and holdfast doctor "
-                 "--backup=PATH shows an entry after %" PRIu64
+                 "a backup may have more: if PATH is a backup of this cluster%s%s, and holdfast "
+                 "doctor --backup=PATH shows an entry after %" PRIu64
                  "%s, restore it with holdfast restore PATH" ON_EACH_NODE,
-                 last.index, since);
+                 cluster[0] != '\0' ? ", " : "", cluster, last.index, since);
 }

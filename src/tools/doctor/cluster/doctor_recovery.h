@@ -22,9 +22,10 @@ struct raft_position doctor_backup_end(const struct observed_cluster *cluster);
 
 enum { BACKUP_ADVICE_MAX = 400 };
 /* Writes the advice that must go with every recovery of a node whose log ends at `last`: to restore
- * the backup if `backup_end` is later, and otherwise how to compare the two.  `lineage` is that of
- * the node's cluster. */
+ * the backup if `backup_end` is later, and otherwise how to compare the two.  `cluster` and
+ * `lineage` identify the node's cluster, and are empty if they are unknown. */
 void doctor_advise_on_backup(struct raft_position last, struct raft_position backup_end,
-                             struct lineage lineage, char out[BACKUP_ADVICE_MAX]);
+                             const char *cluster, struct lineage lineage,
+                             char out[BACKUP_ADVICE_MAX]);
 
 #endif

@@ -143,9 +143,10 @@ static void report_displaced_data(struct report *report, const struct situation 
     add_text(advice,
              "; if the new cluster is intended, join the survivors to it in that way instead");
     /* The two clusters have the same id, so a node's `backup_end` could belong to either.  And a
-     * survivor's report has no lineage. */
+     * survivor's report does not identify its cluster. */
     char backup[BACKUP_ADVICE_MAX];
-    doctor_advise_on_backup(best->last, (struct raft_position){ 0 }, (struct lineage){ 0 }, backup);
+    doctor_advise_on_backup(best->last, (struct raft_position){ 0 }, "", (struct lineage){ 0 },
+                            backup);
     add_text(advice, "; before you recover, note that ");
     add_text(advice, backup);
     add_text(advice, ", unless it is from before a restore or recovery");
