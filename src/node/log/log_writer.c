@@ -51,7 +51,7 @@ struct log_writer {
     /* Unless this is 0, the next write also deletes the entries up to this index. */
     raft_index drop_index;
     raft_term drop_term;
-    bool is_drop_in_flight; /* True while a write that deletes old entries is pending. */
+    const struct log_job *drop_job; /* The pending write that deletes old entries, or NULL. */
     /* The moving average of how long a write of entries takes. */
     uint64_t write_us;
     uint64_t written_ms;             /* The time at which the last write of entries finished. */
@@ -136,12 +136,12 @@ static void attach_drop(struct log_writer *w, struct log_job *job)
     /* A snapshot's installation deletes the old entries anyway, so cancel the pending deletion. */
     if (installs_snapshot)
         w->drop_index = 0;
-    if (w->drop_index == 0 || w->is_drop_in_flight)
+    if (w->drop_index == 0 || w->drop_job != NULL)
         return;
     job->base = w->drop_index;
     job->base_term = w->drop_term;
     w->drop_index = 0;
-    w->is_drop_in_flight = true;
+    w->drop_job = job;
 }
 
 void log_writer_accept(struct node *node, struct log_job *job)
@@ -211,11 +211,8 @@ void log_writer_done(struct node *node, const struct log_job *job)
         w->written_ms = node_now(node);
         w->write_us = moving_average(w->write_us, took_us);
     }
-    /* Check whether this job has deleted old entries from the start of the log.  Two kinds of job
-     * set `base`: such a deletion, and the installation of a snapshot.  Only the installation also
-     * writes `meta` rows. */
-    if (job->base != 0 && job->n_meta == 0) {
-        w->is_drop_in_flight = false;
+    if (job == w->drop_job) {
+        w->drop_job = NULL;
         node->stats.compactions++;
         node_wake(node);
     }
@@ -262,7 +259,7 @@ bool log_writer_is_dropping(const struct node *node)
 void log_writer_flush(struct node *node)
 {
     struct log_writer *w = node->log_writer;
-    if (w->drop_index == 0 || w->is_drop_in_flight || node->n_log_writes > 0)
+    if (w->drop_index == 0 || w->drop_job != NULL || node->n_log_writes > 0)
         return;
     struct log_job *job = log_job_new(0, 0);
     attach_drop(w, job);

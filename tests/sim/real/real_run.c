@@ -3,6 +3,8 @@
 #include "tests/sim/real/real.h"
 #include "tests/storage/memory_faults.h"
 
+#include <node/log/log_writer.h>
+
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -787,6 +789,17 @@ static void must_end_leases(struct real_world *w)
     }
 }
 
+/* A deletion that never begins would let the log grow until the node restarts. */
+static void must_shorten_logs(struct real_world *w)
+{
+    uint64_t end = w->now_us + deadline_us(w);
+    for (uint32_t i = 0; i < w->options.n; i++)
+        while (is_healthy(w, i) && log_writer_is_dropping(w->node[i].node)) {
+            MUST(is_in_time(w, end), "I13: n%u no longer shortens its log", i);
+            real_run_event(w);
+        }
+}
+
 /* The term stops growing: soon one leader stays for several writes and an election timeout. */
 static void must_keep_leader(struct real_world *w)
 {
@@ -833,6 +846,7 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
         return_minority(w);
         must_end_leases(w);
         must_keep_leader(w);
+        must_shorten_logs(w);
         real_must_wake_waiters(w, waiter_patience_us(w));
         real_must_hide_leader_change(w, 3 * deadline_us(w));
         real_must_fail_over(w, deadline_us(w) + 3000000, must_write);
