@@ -32,11 +32,13 @@ PYTHON, JAVASCRIPT = PAGE.commands("Read the settings in your code")
 
 QUIET_S = 0.5  # the default of `watch --quiet`
 # Keeps nginx out of the system's folders, and records each reload.  A reload does not end while the file `hold` exists.
+# A reload can be served before this script goes on, so it is held only if `hold` existed before its signal.
 NGINX = """
+if [ -e hold ]; then is_held=true; else is_held=false; fi
 {nginx} -p "$PWD" -e stderr -g "daemon off; pid nginx.pid;" -c "$PWD/etc/nginx/nginx.conf" "$@" || exit
 if [ "$*" = "-s reload" ]; then
     grep -o 'return.*' etc/nginx/nginx.conf >> reloads
-    while [ -e hold ]; do sleep 0.05; done
+    while $is_held && [ -e hold ]; do sleep 0.05; done
 fi
 """
 NGINX_FOLDERS = "".join(f"{kind}_temp_path {kind}; " for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
