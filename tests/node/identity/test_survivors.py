@@ -83,6 +83,9 @@ class EmptyCluster(unittest.TestCase):
                 self.assertRegex(
                     finding, f"alarm split: the earlier cluster's data .* ahead at {ahead.raft_addr} has the most"
                 )
+            self.assertRegex(
+                finding, "before you recover, .* a backup may have more: .* unless it is from before a restore"
+            )
             export, recover, join = advice.quoted(finding)
 
             self.assertEqual(advice.paste(f"cd {cluster.directory} && {export}").returncode, 0)
