@@ -471,7 +471,8 @@ class Both(Folders):
             self.assertIn(f"delete\t{path}\n", preview.stdout)
             self.assertNotIn("secret", preview.stdout + preview.stderr)
         for command in self.push, self.pull:
-            self.assertNotIn("-secret", command("--delete", "--dry-run", "--yes").stdout)
+            self.assertNotIn("secret", command("--delete", "--dry-run", "--yes").stdout)
+        self.assertNotIn("secret", self.pull("--dry-run").stdout)
         self.push("--delete", "--yes")
         self.pull("--delete", "--yes")
         self.assertEqual((self.keys(), files_of(self.target)), ({"a": b"2"}, {"a": b"2"}))
@@ -563,11 +564,11 @@ class Both(Folders):
 
 
 class Limits(Folders):
-    def test_a_preview_warns_of_exactly_what_a_quota_refuses(self) -> None:
+    def test_a_preview_refuses_exactly_what_a_quota_refuses(self) -> None:
         def judge(files: Mapping[str, bytes], warning: str) -> None:
             shutil.rmtree(self.source)
             fill(self.source, files)
-            for flag, status in ("--dry-run", 0), ("--check", 1):
+            for flag, status in ("--dry-run", 1 if warning else 0), ("--check", 1):
                 self.assertRegex(self.push("--delete", flag, status=status).stderr, warning or "^$")
             self.assertEqual(self.push("--delete", status=None).returncode != 0, warning != "")
 
@@ -586,7 +587,7 @@ class Limits(Folders):
         files = {f"{i // 100}/{i}": b"%d" % i for i in range(PART_KEYS_MAX + 1)}
         fill(self.source, files)
         self.refused(self.push, "10239 keys.*--in-parts")
-        self.assertIn("needs --in-parts", self.push("--dry-run").stderr)
+        self.assertIn("needs --in-parts", self.push("--dry-run", status=1).stderr)
         revision = self.revision()
         pushed = self.push("--in-parts")
         self.assertIn("also reverts later changes", pushed.stderr)
@@ -608,7 +609,7 @@ class Limits(Folders):
         fill(self.source, {"z": bytes(VALUE_MAX + 1)})
         self.refused(self.push, "source/z.*too large", "--dry-run")
         fill(self.source, {"z": bytes(VALUE_MAX)})
-        self.push("--dry-run")
+        self.assertIn("needs --in-parts", self.push("--dry-run", status=1).stderr)
         fill(self.source, {"z": bytes(largest)})
         self.refused(self.push, "too large for one transaction.*--in-parts")
         self.push("--in-parts")

@@ -180,8 +180,9 @@ static void print_diff(const struct comparison *c, const struct client_flags *fl
 {
     print_path("--- ", c->target, d->before);
     print_path("+++ ", c->source, d->after);
-    /* With a prefix that is too short, what would be deleted may be other people's secrets. */
-    if (d->after == NULL)
+    /* With a prefix that is too short, what only the prefix has may be other people's secrets.  So
+     * may the files that a pull would delete. */
+    if (d->after == NULL || (d->before == NULL && !is_push(c)))
         return;
     if (d->before != NULL && has_other_permissions(flags, d->before))
         printf("permissions: %o, then %o\n", (unsigned)d->before->permissions, flags->permissions);
@@ -291,8 +292,9 @@ static int compare_and_apply(struct session *session, const struct direction *di
         print_summary(c, flags);
     }
     fflush(stdout);
-    if (comparison_only_shows(flags) && direction->preview != NULL)
-        direction->preview(session, c);
+    if (comparison_only_shows(flags) && direction->preview != NULL &&
+        !direction->preview(session, c))
+        status = COMMAND_FAILED;
     if (c->undo_reverts_later_changes)
         fputs("holdfast: the undo of this push also reverts later changes of the prefix\n", stderr);
     if (c->undo != NULL && (!flags->json || status != COMMAND_OK))

@@ -35,8 +35,9 @@ struct direction {
     bool is_push;
     /* Reads both sides, with comparison_read_keys and folder_read.h. */
     int (*read)(struct session *session, struct comparison *comparison);
-    /* Called instead of `apply` by --dry-run and --check.  May be NULL. */
-    void (*preview)(const struct session *session, const struct comparison *comparison);
+    /* Called instead of `apply` by --dry-run and --check.  Returns false if `apply` would be
+     * refused.  May be NULL. */
+    bool (*preview)(const struct session *session, const struct comparison *comparison);
     /* Called only if there are differences. */
     int (*apply)(struct session *session, struct comparison *comparison);
     void *ctx;

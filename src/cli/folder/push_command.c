@@ -68,18 +68,20 @@ static size_t change_size(const struct comparison *c)
     return bytes;
 }
 
-static void warn_of_size(const struct session *session, const struct comparison *c)
+/* The nodes may allow more than the default size, so that is only a warning. */
+static bool fits_request(const struct session *session, const struct comparison *c)
 {
     size_t bytes = change_size(c) + GUARDS * c->keys.root->size;
     if (session->flags.in_parts)
-        return;
+        return true;
     if (c->n > PART_KEYS_MAX || bytes > REQUEST_SIZE_MAX)
-        fputs("holdfast: this push needs --in-parts\n", stderr);
-    else if (bytes > REQUEST_SIZE_DEFAULT)
+        return print_failure("this push needs --in-parts");
+    if (bytes > REQUEST_SIZE_DEFAULT)
         fprintf(stderr,
                 "holdfast: this push (%s) exceeds the default --max-request-size, so it may need "
                 "--in-parts\n",
                 SIZE_TEXT(bytes));
+    return true;
 }
 
 static int64_t charge_of(const struct blob *key, const struct listed *item)
@@ -93,12 +95,12 @@ static bool would_exceed(uint64_t limit, uint64_t use, int64_t change)
 }
 
 /* Like the nodes, judges the net effect on the keys under the quota's prefix. */
-static void warn_of_quota(const struct comparison *c, const struct quota_row *quota)
+static bool fits_quota(const struct comparison *c, const struct quota_row *quota)
 {
     struct slice prefix = quota_row_name(quota), root = blob_slice(c->keys.root);
     int64_t keys = 0, bytes = 0;
     if (!slice_has_prefix(root, prefix) && !slice_has_prefix(prefix, root))
-        return;
+        return true;
     for (size_t i = 0; i < c->n; i++) {
         const struct difference *d = &c->differences[i];
         struct blob *key = listing_path(&c->keys, d->name);
@@ -110,35 +112,37 @@ static void warn_of_quota(const struct comparison *c, const struct quota_row *qu
     }
     bool has_too_many = would_exceed(quota->max_keys, quota->keys, keys);
     if (!has_too_many && !would_exceed(quota->max_bytes, quota->bytes, bytes))
-        return;
+        return true;
     fputs("holdfast: this push would exceed the quota of ", stderr);
     text_quote(stderr, prefix, prefix.size);
     fprintf(stderr, ": %" PRIu64 " %s, and the limit is %" PRIu64 "\n",
             has_too_many ? quota->keys + (uint64_t)keys : quota->bytes + (uint64_t)bytes,
             has_too_many ? "keys" : "bytes", has_too_many ? quota->max_keys : quota->max_bytes);
+    return false;
 }
 
 /* Says nothing of quotas that the client may not list, or if the request fails. */
-static void warn_of_quotas(const struct session *session, const struct comparison *c)
+static bool fits_quotas(const struct session *session, const struct comparison *c)
 {
+    bool fits = true;
     struct holdfast_result *result = holdfast_document(session->db, "/quotas", &session->call);
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size), *item;
     cJSON_ArrayForEach(item, tree_get(json, "quotas"))
     {
         struct quota_row quota;
         quota_row_read(item, "prefix", &quota);
-        warn_of_quota(c, &quota);
+        fits &= fits_quota(c, &quota);
     }
     cJSON_Delete(json);
     holdfast_result_free(result);
+    return fits;
 }
 
 /* A preview may lack the permission to write, so it cannot try what the nodes accept. */
-static void warn_of_limits(const struct session *session, const struct comparison *c)
+static bool fits_limits(const struct session *session, const struct comparison *c)
 {
-    warn_of_size(session, c);
-    if (c->n_puts > 0)
-        warn_of_quotas(session, c);
+    bool fits = fits_request(session, c);
+    return (c->n_puts == 0 || fits_quotas(session, c)) && fits;
 }
 
 /* ---- sending */
@@ -343,7 +347,7 @@ static int write_keys(struct session *session, struct comparison *c)
 
 int client_push(struct session *session, int argc, char **argv)
 {
-    static const struct direction push = { true, read_both, warn_of_limits, write_keys, NULL };
+    static const struct direction push = { true, read_both, fits_limits, write_keys, NULL };
     (void)argc;
     return comparison_run(session, &push, argv[0], argv[1]);
 }
