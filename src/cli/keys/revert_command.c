@@ -161,9 +161,10 @@ static int fail_unrelated(const struct holdfast_revert *revert)
     if (revert->undo == 0)
         return client_no_history(revert->key);
     fflush(stdout);
-    print_failure("revision %" PRIu64 " changed %s, so nothing was undone; check both%s",
+    print_failure("revision %" PRIu64
+                  " changed %s, so nothing was undone; check the revision and %s",
                   revert->undo, is_key ? "no key of this name" : "no key with this prefix",
-                  is_key ? ", and for a prefix, use --prefix" : "");
+                  is_key ? "the key; for a prefix, use --prefix" : "the prefix");
     client_explain_quoted(is_key ? revert->key : revert->prefix);
     return COMMAND_FAILED;
 }
@@ -257,7 +258,7 @@ int client_revert(struct session *session, int argc, char **argv)
         return fail_preview(session, keys, preview);
     for (int action = HOLDFAST_REVERT_PUT; !flags->json && action <= HOLDFAST_REVERT_SKIP; action++)
         print_action(flags, preview->reverted, (enum holdfast_revert_action)action);
-    if (preview->reverted->put + preview->deleted == 0) {
+    if (preview->reverted->put + preview->reverted->deleted == 0) {
         int status = finish_unchanged(session, &revert, preview);
         holdfast_result_free(preview);
         return status;
