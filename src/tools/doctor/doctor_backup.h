@@ -3,9 +3,12 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_BACKUP_H
 #define TOOLS_DOCTOR_DOCTOR_BACKUP_H
 
+#include <tools/doctor/data_end.h>
 #include <tools/doctor/doctor_report.h>
 
-/* Prints the findings, and returns the exit status.  `run` and `max_age_ms` may be 0 for any. */
-int doctor_backup(struct report *report, const char *path, uint64_t run, uint64_t max_age_ms);
+/* Prints the findings, and returns the exit status.  `run` and `max_age_ms` may be 0 for any.
+ * Unless `survivor` is NULL, it also says whether to restore the backup or to recover that node. */
+int doctor_backup(struct report *report, const char *path, uint64_t run, uint64_t max_age_ms,
+                  const struct data_end *survivor);
 
 #endif

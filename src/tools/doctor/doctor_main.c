@@ -6,6 +6,7 @@
 #include <tools/connect.h>
 #include <tools/doctor/cluster/doctor_bundle.h>
 #include <tools/doctor/cluster/doctor_cluster.h>
+#include <tools/doctor/data_end.h>
 #include <tools/doctor/directory/doctor_directory.h>
 #include <tools/doctor/doctor_backup.h>
 #include <tools/doctor/doctor_report.h>
@@ -15,7 +16,7 @@
 #include <stdio.h>
 
 struct command_options {
-    const char *data_dir, *id, *bundle, *backup;
+    const char *data_dir, *id, *bundle, *backup, *survivor;
     struct connect connect;
     uint64_t timeout_ms, run, max_age_ms;
     bool json;
@@ -33,6 +34,8 @@ static const struct flag flags[] = {
       .max = UINT32_MAX },
     { "max-age", "DURATION", "with --backup: fail if its newest moment is older; 0 for any age",
       flag_duration, AT(max_age_ms), .fallback = "2d", .max = INT64_MAX },
+    { "survivor", "TEXT", "with --backup: compare it with a node; doctor and recover print TEXT",
+      flag_text, AT(survivor) },
     CONNECT_FLAGS(struct command_options, connect, 0),
     { "timeout", "DURATION", "timeout for each node's response", flag_duration, AT(timeout_ms),
       .fallback = "2s", .min = 1, .max = 3600 * 1000 },
@@ -64,6 +67,16 @@ static int make_bundle(struct report *report, struct command_options *options)
     return bundle_close(&bundle) ? status : COMMAND_USAGE;
 }
 
+static int check_backup(struct report *report, const struct command_options *options)
+{
+    struct data_end survivor;
+    if (options->survivor != NULL && !data_end_parse(options->survivor, &survivor))
+        return usage_error("--survivor takes the whole text that holdfast doctor or holdfast "
+                           "recover prints for it after a majority is lost");
+    return doctor_backup(report, options->backup, options->run, options->max_age_ms,
+                         options->survivor != NULL ? &survivor : NULL);
+}
+
 int doctor_command(int argc, char **argv)
 {
     struct command_options options = { 0 };
@@ -78,9 +91,9 @@ int doctor_command(int argc, char **argv)
         return usage_error("--backup checks only that backup: give it without --data-dir, --id, "
                            "--endpoints and --bundle");
     if (options.backup != NULL)
-        return doctor_backup(&report, options.backup, options.run, options.max_age_ms);
-    if (options.run != 0)
-        return usage_error("--run needs --backup");
+        return check_backup(&report, &options);
+    if (options.run != 0 || options.survivor != NULL)
+        return usage_error("%s needs --backup", options.run != 0 ? "--run" : "--survivor");
     if (options.connect.endpoints != NULL && offline)
         return usage_error("doctor checks a data directory or a cluster: give --data-dir or "
                            "--endpoints, not both");

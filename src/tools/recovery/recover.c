@@ -20,8 +20,8 @@
 #include <storage/datadir/directory_recover.h>
 #include <storage/datadir/directory_scan.h>
 #include <storage/datadir/handover_request.h>
-#include <strings.h>
 #include <tools/doctor/cluster/doctor_recovery.h>
+#include <tools/doctor/data_end.h>
 #include <tools/recovery/new_cluster.h>
 #include <tools/recovery/passed_time.h>
 #include <tools/tools.h>
@@ -31,6 +31,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <unistd.h>
 
 struct dialogue {
@@ -38,6 +39,7 @@ struct dialogue {
     const struct new_cluster_flags *flags;
     char members[PEER_LIST_MAX]; /* The members that the operator must stop, separated by commas. */
     bool has_witness, confirmed;
+    uint64_t timeline;
     struct raft_position backup_end; /* The last entry that the backup is known to have. */
 };
 
@@ -140,10 +142,14 @@ static bool confirm(void *arg, const struct recovery *found)
                "run nor join\nthe new cluster.  To keep the version, recover with the older "
                "release.\n",
                found->cluster_version, cluster_version_supported());
-    char backup[BACKUP_ADVICE_MAX], cluster[17];
-    snprintf(cluster, sizeof cluster, "%016" PRIx64, found->identity.cluster);
-    const struct raft_position last = { .index = found->last, .term = found->last_term };
-    doctor_advise_on_backup(last, dialogue->backup_end, cluster, found->identity.lineage, backup);
+    char backup[BACKUP_ADVICE_MAX];
+    const struct data_end end = { .cluster = found->identity.cluster,
+                                  .timeline = dialogue->timeline,
+                                  .is_restored = found->identity.lineage.founded_ms != 0,
+                                  .last = { .index = found->last, .term = found->last_term },
+                                  .applied = found->applied,
+                                  .revision = found->revision };
+    doctor_advise_on_backup(&end, dialogue->backup_end, backup);
     printf("\nBefore you give up any writes, note that %s\n", backup);
     dialogue->confirmed = ask_confirmation(dialogue->flags);
     return dialogue->confirmed;
@@ -259,6 +265,7 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
     dialogue.backup_end = log.backup_end;
     directory_state_facts(path, &state);
     dialogue.has_witness = state.has_witness;
+    dialogue.timeline = state.timeline;
     if (!flags->running)
         server_stored_members(path, dialogue.members);
     const struct recovery_request request = { .name = options->id,

@@ -4,7 +4,6 @@ import os
 import re
 import shutil
 import unittest
-from datetime import UTC, datetime
 
 from support import advice
 from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, ask, main, wait_for
@@ -140,29 +139,6 @@ class Split(unittest.TestCase):
             survivor.launch(advice.shell(advice.logged(survivor)[-1]))
             wait_members(cluster, [node.name for node in cluster.nodes])
             self.assertEqual(ask(survivor, "GET", "/kv/back").json()["value"], "1")
-
-    def test_a_backup_from_before_a_restore_is_not_advised_for_its_higher_entry(self):
-        with Cluster(2, environment=STABLE_LEADER) as cluster:
-            node = settle(cluster)[0]
-            file = save(node)
-            for each in cluster.nodes:
-                each.kill()
-            first = re.search(r"from the cluster (\w+)", run("doctor", f"--backup={file}").stdout)[1]
-            plain = rf"this cluster, {first}, .* an entry after \d+, restore it"
-            self.assertRegex(run("recover", *alone(node), input="").stdout, plain)
-            for each in cluster.nodes:
-                shutil.rmtree(each.data)
-                output_of("restore", file, *each.flags())
-                each.start()
-            node, lost = settle(cluster)
-            founded = datetime.fromtimestamp(int(node.status()["lineage"].split("/")[1]) // 1000, UTC)
-            second = node.status()["cluster_id"]
-            self.assertIn(f"from the cluster {second}", run("doctor", f"--backup={save(node)}").stdout)
-            condition = rf"this cluster, {second}, .* a revision that was written after .* {founded:%FT%T}"
-            lost.kill()
-            wait_for("the doctor names the time", lambda: re.search(condition, doctor_problems(node)))
-            node.stop()
-            self.assertRegex(run("recover", *alone(node), input="").stdout, condition)
 
     def test_a_fenced_node_is_recovered_only_after_resume(self):
         with Cluster(2, environment=STABLE_LEADER) as cluster:

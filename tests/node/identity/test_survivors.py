@@ -83,14 +83,13 @@ class EmptyCluster(unittest.TestCase):
                 self.assertRegex(
                     finding, f"alarm split: the earlier cluster's data .* ahead at {ahead.raft_addr} has the most"
                 )
-            self.assertRegex(
-                finding, "before you recover, .* a backup may have more: .* unless it is from before a restore"
-            )
+            self.assertIn("a backup may have more: before it asks you to confirm, recover prints", finding)
             export, recover, join = advice.quoted(finding)
 
             self.assertEqual(advice.paste(f"cd {cluster.directory} && {export}").returncode, 0)
             for node in cluster.nodes:
                 self.assertEqual(node.stop(), 0, f"{node.name} was still running")
+            self.assertIn("--backup=PATH --survivor=", advice.paste(recover + " </dev/null").stdout)
             self.assertEqual(advice.paste(recover + " --yes").returncode, 0)
             ahead.start()
             for node in *first, behind:

@@ -183,7 +183,9 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     out->round_trip_us = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "majority_round_trip_us"));
     out->clock_ahead_ms = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "clock_ahead_ms"));
     out->keys = number(json, "keys");
+    out->timeline = strtoull(tree_text_or_empty(json, "timeline"), NULL, 16);
     out->applied = number(json, "applied_index");
+    out->revision = tree_number(json, "revision", 0);
     out->stopping = tree_is_true(json, "stopping");
     out->receiving = tree_is_true(json, "receiving");
     out->repaired = tree_is_true(json, "repaired_since_start");

@@ -682,8 +682,7 @@ static void report_lost_majority(struct report *report, const struct observed_cl
                         "start more of them; if their disks are lost for good, see A LOST MAJORITY "
                         "in holdfast(1)");
     if (best != NULL) {
-        doctor_advise_on_backup(best->last, doctor_backup_end(cluster), best->cluster,
-                                best->lineage, backup);
+        doctor_advise_on_node(cluster, best, backup);
         snprintf(advice + used, sizeof advice - (size_t)used,
                  ": of the nodes that answer here, none has more data than %s at %s, but %s",
                  node_label(best), best->url, backup);

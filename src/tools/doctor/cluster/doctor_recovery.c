@@ -3,11 +3,11 @@
  * clusters. */
 #include <tools/doctor/cluster/doctor_recovery.h>
 
-#include <base/encoding/text.h>
 #include <tools/doctor/cluster/doctor_identity.h>
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 bool doctor_is_better_to_recover(struct raft_position a, const char *a_key, struct raft_position b,
@@ -40,7 +40,8 @@ const struct observed_node *doctor_node_to_recover(const struct observed_cluster
     return best;
 }
 
-struct raft_position doctor_backup_end(const struct observed_cluster *cluster)
+/* Returns the last entry that any node knows the continuous backup to have, or zeros. */
+static struct raft_position known_backup_end(const struct observed_cluster *cluster)
 {
     struct raft_position end = { 0 };
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
@@ -51,29 +52,32 @@ struct raft_position doctor_backup_end(const struct observed_cluster *cluster)
     return end;
 }
 
-#define ON_EACH_NODE " (on each node, with its flags and an empty data directory)"
-
-void doctor_advise_on_backup(struct raft_position last, struct raft_position backup_end,
-                             const char *cluster, struct lineage lineage,
+void doctor_advise_on_backup(const struct data_end *survivor, struct raft_position backup_end,
                              char out[BACKUP_ADVICE_MAX])
 {
-    /* Another cluster's backup can have a higher entry, and yet lack this one's writes.  The id
-     * alone cannot exclude it, because two restores of one backup get the same id. */
-    char since[TEXT_TIME_MAX + 96] = "";
-    if (lineage.founded_ms != 0)
-        snprintf(since, sizeof since,
-                 " and a revision that was written after the restore or recovery of %s",
-                 TIME_TEXT(lineage.founded_ms));
-    if (raft_is_before(last, backup_end))
+    char end[DATA_END_TEXT_MAX];
+    data_end_text(survivor, end);
+    if (raft_is_before(survivor->last, backup_end))
         snprintf(out, BACKUP_ADVICE_MAX,
                  "THE CONTINUOUS BACKUP HAS MORE, at least up to entry %" PRIu64 ": check it with "
-                 "holdfast doctor --backup=FOLDER, and restore it with holdfast restore "
-                 "FOLDER" ON_EACH_NODE,
-                 backup_end.index);
+                 "holdfast doctor --backup=FOLDER --survivor=%s and restore it with holdfast "
+                 "restore FOLDER (on each node, with its flags and an empty data directory)",
+                 backup_end.index, end);
     else
         snprintf(out, BACKUP_ADVICE_MAX,
-                 "a backup may have more: if PATH is a backup of this cluster%s%s, and holdfast "
-                 "doctor --backup=PATH shows an entry after %" PRIu64
-                 "%s, restore it with holdfast restore PATH" ON_EACH_NODE,
-                 cluster[0] != '\0' ? ", " : "", cluster, last.index, since);
+                 "a backup may have more: holdfast doctor --backup=PATH --survivor=%s says "
+                 "whether to restore it instead",
+                 end);
+}
+
+void doctor_advise_on_node(const struct observed_cluster *cluster, const struct observed_node *node,
+                           char out[BACKUP_ADVICE_MAX])
+{
+    const struct data_end end = { .cluster = strtoull(node->cluster, NULL, 16),
+                                  .timeline = node->timeline,
+                                  .is_restored = node->lineage.founded_ms != 0,
+                                  .last = node->last,
+                                  .applied = node->applied,
+                                  .revision = node->revision };
+    doctor_advise_on_backup(&end, known_backup_end(cluster), out);
 }

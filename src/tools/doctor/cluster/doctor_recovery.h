@@ -4,7 +4,7 @@
 
 #include <raft/raft.h>
 #include <tools/doctor/cluster/observed_cluster.h>
-#include <wire/node_identity.h>
+#include <tools/doctor/data_end.h>
 
 /* Returns true if a node whose log ends at `a` is a better choice for recovery than a node whose
  * log ends at `b`.  `a_key` and `b_key` are the nodes' ids or addresses.  If the logs end at the
@@ -17,15 +17,13 @@ bool doctor_is_better_to_recover(struct raft_position a, const char *a_key, stru
  * nodes with damaged data are ignored.  Returns NULL if no node qualifies. */
 const struct observed_node *doctor_node_to_recover(const struct observed_cluster *cluster);
 
-/* Returns the last entry that any node knows the continuous backup to have, or zeros. */
-struct raft_position doctor_backup_end(const struct observed_cluster *cluster);
-
 enum { BACKUP_ADVICE_MAX = 400 };
-/* Writes the advice that must go with every recovery of a node whose log ends at `last`: to restore
- * the backup if `backup_end` is later, and otherwise how to compare the two.  `cluster` and
- * `lineage` identify the node's cluster, and are empty if they are unknown. */
-void doctor_advise_on_backup(struct raft_position last, struct raft_position backup_end,
-                             const char *cluster, struct lineage lineage,
+/* Writes the advice that must go with every recovery of a node: to restore the continuous backup if
+ * it is known to end later, at `backup_end`, and otherwise how to compare the two. */
+void doctor_advise_on_backup(const struct data_end *survivor, struct raft_position backup_end,
                              char out[BACKUP_ADVICE_MAX]);
+/* Does the same for a running node. */
+void doctor_advise_on_node(const struct observed_cluster *cluster, const struct observed_node *node,
+                           char out[BACKUP_ADVICE_MAX]);
 
 #endif

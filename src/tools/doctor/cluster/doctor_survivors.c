@@ -12,11 +12,9 @@
 #include <base/encoding/text.h>
 #include <base/limits.h>
 #include <node/node.h>
-#include <raft/raft.h>
 #include <server/directory/directory_advice.h>
 #include <tools/doctor/cluster/doctor_identity.h>
 #include <tools/doctor/cluster/doctor_recovery.h>
-#include <wire/node_identity.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -142,14 +140,8 @@ static void report_displaced_data(struct report *report, const struct situation 
     add_join(advice, best->raft_addr);
     add_text(advice,
              "; if the new cluster is intended, join the survivors to it in that way instead");
-    /* The two clusters have the same id, so a node's `backup_end` could belong to either.  And a
-     * survivor's report does not identify its cluster. */
-    char backup[BACKUP_ADVICE_MAX];
-    doctor_advise_on_backup(best->last, (struct raft_position){ 0 }, "", (struct lineage){ 0 },
-                            backup);
-    add_text(advice, "; before you recover, note that ");
-    add_text(advice, backup);
-    add_text(advice, ", unless it is from before a restore or recovery");
+    add_text(advice, "; a backup may have more: before it asks you to confirm, recover prints the "
+                     "command that compares them");
     problem(report, "cluster", advice,
             "alarm split: the earlier cluster's data is on %s, without a leader, and %s at %s has "
             "the most of it, up to entry %" PRIu64 " of term %" PRIu64 "; a new cluster has formed "

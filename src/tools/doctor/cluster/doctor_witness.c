@@ -71,8 +71,7 @@ static void advise_on_refusal(const struct observed_cluster *cluster,
     if (best == NULL)
         return;
     char backup[BACKUP_ADVICE_MAX];
-    doctor_advise_on_backup(best->last, doctor_backup_end(cluster), best->cluster, best->lineage,
-                            backup);
+    doctor_advise_on_node(cluster, best, backup);
     snprintf(out + used, size - (size_t)used,
              "; if that data is lost or stays damaged, %s; only without such a backup, "
              "keep the lost nodes from starting, stop the witness and all other members, and run "

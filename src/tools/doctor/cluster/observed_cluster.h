@@ -109,7 +109,7 @@ struct observed_node {
 
     struct raft_position last; /* The term and index of the node's last log entry, or zeros. */
     struct lineage lineage;
-    uint64_t term, applied, keys;
+    uint64_t timeline, term, applied, revision, keys;
     /* The average duration of a write to the node's log.  Both 0 and UINT64_MAX mean unknown. */
     uint64_t log_write_us;
     /* `round_trip_us` is how long the node needs to get an answer from a majority of the voters.
