@@ -38,29 +38,33 @@ TEST(both_ids_must_be_known_and_equal)
     other.cluster++;
     rebuilt.timeline++;
     old.timeline = 0;
-    ck_assert_int_eq(judge(other, survivor), VERDICT_OTHER_CLUSTER);
-    ck_assert_int_eq(judge(rebuilt, survivor), VERDICT_OTHER_CLUSTER);
-    ck_assert_int_eq(judge(old, survivor), VERDICT_LATER_UNPROVEN);
+    ck_assert_int_eq(judge(other, survivor), VERDICT_RELATED);
+    ck_assert_int_eq(judge(rebuilt, survivor), VERDICT_UNRELATED);
+    ck_assert_int_eq(judge(old, survivor), VERDICT_RELATED);
 
     struct data_end without_log = survivor, without_state = survivor;
     without_log.cluster = without_state.timeline = 0;
-    ck_assert_int_eq(judge(later, without_log), VERDICT_LATER_UNPROVEN);
-    ck_assert_int_eq(judge(later, without_state), VERDICT_LATER_UNPROVEN);
+    ck_assert_int_eq(judge(later, without_log), VERDICT_RELATED);
+    ck_assert_int_eq(judge(later, without_state), VERDICT_RELATED);
 }
 
 TEST(only_a_restored_cluster_can_have_a_twin)
 {
     struct data_end restored = survivor;
     restored.is_restored = true;
-    ck_assert_int_eq(judge(backup_at(2, 70, 999), restored), VERDICT_OTHER_CLUSTER);
+    ck_assert_int_eq(judge(backup_at(2, 70, 999), restored), VERDICT_RELATED);
     ck_assert_int_eq(judge(backup_at(2, 70, 1000), restored), VERDICT_LATER);
     ck_assert_int_eq(judge(backup_at(2, 70, 1060), restored), VERDICT_LATER);
-    ck_assert_int_eq(judge(backup_at(2, 70, 1061), restored), VERDICT_LATER_UNPROVEN);
+    ck_assert_int_eq(judge(backup_at(2, 70, 1061), restored), VERDICT_RELATED);
     ck_assert_int_eq(judge(backup_at(2, 70, 1061), survivor), VERDICT_LATER);
+    ck_assert_int_eq(judge(backup_at(2, 8, 1001), restored), VERDICT_RELATED);
+    ck_assert_int_eq(judge(backup_at(2, 8, 1000), restored), VERDICT_NOT_LATER);
+    ck_assert_int_eq(judge(backup_at(2, 8, 998), restored), VERDICT_NOT_LATER);
+    ck_assert_int_eq(judge(backup_at(2, 8, 997), restored), VERDICT_RELATED);
     restored.revision = 0;
     ck_assert_int_eq(judge(backup_at(2, 70, 1000), restored), VERDICT_NEEDS_REVISION);
     restored.applied = 0;
-    ck_assert_int_eq(judge(backup_at(2, 70, 1000), restored), VERDICT_LATER_UNPROVEN);
+    ck_assert_int_eq(judge(backup_at(2, 70, 1000), restored), VERDICT_RELATED);
 }
 
 TEST(the_longest_text_is_read_back_and_no_part_of_it)

@@ -55,7 +55,7 @@ class Survivor(unittest.TestCase):
     def expect(self, commands, path, verdict):
         for command in commands:
             printed = advice.paste(command.replace("PATH", shlex.quote(path))).stdout
-            self.assertRegex(printed, f"survivor: this backup {verdict}")
+            self.assertRegex(printed, f"survivor: .*{verdict}")
         return printed
 
     def test_only_a_backup_with_later_writes_is_restored(self):
@@ -73,9 +73,9 @@ class Survivor(unittest.TestCase):
         newer = self.save("a newer one")
         commands = self.lose_all_but(survivor)
 
-        self.expect(commands, older, "has nothing newer; recover")
-        self.expect(commands, folder, "has more")
-        restore = re.search("holdfast restore .*", self.expect(commands, newer, "has more"))[0]
+        self.expect(commands, older, "this backup has nothing newer; recover")
+        self.expect(commands, folder, "this backup has more")
+        restore = re.search("holdfast restore .*", self.expect(commands, newer, "this backup has more"))[0]
         for node in self.cluster.nodes:
             shutil.rmtree(node.data)
             self.assertEqual(advice.paste(f"{restore} {shlex.join(node.flags())}").returncode, 0)
@@ -87,9 +87,17 @@ class Survivor(unittest.TestCase):
         trial = self.save("trial")
         survivor = self.start_anew()[0]
         self.assertEqual(self.write(1).status()["cluster_id"], first)
-        self.expect(self.lose_all_but(survivor), trial, "is from another cluster")
+        self.expect(self.lose_all_but(survivor), trial, "is from an unrelated cluster")
 
-    def test_nor_is_one_from_before_a_restore_or_from_another_restore(self):
+    def test_clusters_before_and_after_a_restore_are_told_apart_also_within_a_folder(self):
+        continuous, full = (os.path.join(self.cluster.directory, name) for name in ("continuous", "full"))
+
+        def save_to_folders(runs):
+            leader = self.cluster.wait_ready()
+            self.assertEqual(backup(leader, full, "--keep=9").returncode, 0)
+            with Follower(continuous, [leader]) as follower:
+                wait_for("it has a new run", lambda: len(follower.runs()) == runs and follower.checkpoints())
+
         base = self.save("base")
         self.write(40)
         before = self.save("before")
@@ -103,23 +111,26 @@ class Survivor(unittest.TestCase):
         survivor.stop()
         self.write(3)
         own = self.save("own")
+        save_to_folders(1)
         kept = os.path.join(self.cluster.directory, "kept")
         os.rename(survivor.data, kept)
 
         self.start_anew(base)
-        self.write(40)
         later = self.save("later")
+        save_to_folders(2)
         self.stop_all()
         shutil.rmtree(survivor.data)
         os.rename(kept, survivor.data)
         running, stopped = self.lose_all_but(survivor)
 
-        self.expect([running], own, "ends later, .* run holdfast recover")
-        self.expect([stopped], own, "has more")
-        self.expect([running, stopped], before, "is from another cluster")
-        # A twin that has had fewer elections does not end later.
-        for twin in earlier, later:
-            self.expect([stopped], twin, "((is|ends later, but may be) from another cluster|has nothing newer)")
+        self.expect([running], own, "cannot decide .* run holdfast recover")
+        self.expect([stopped], own, "this backup has more")
+        for other in before, earlier, later:
+            printed = self.expect([stopped], other, "from another cluster.* only if it has your latest")
+            self.assertNotIn("holdfast restore", printed)
+        for folder in continuous, full:
+            source = re.search("holdfast restore (.*)", self.expect([stopped], folder, "older backup .* has more"))[1]
+            self.assertIn('"key":"2"', advice.paste(f"holdfast export --backup={source}").stdout)
 
     def test_a_text_that_is_cut_off_or_lacks_a_backup_is_refused(self):
         for flags, text in ([f"--backup={self.save('file')}"], "the whole text"), ([], "needs --backup"):

@@ -1,12 +1,25 @@
 /* data_end.c - compares the end of a backup with that of a surviving node. */
 #include <tools/doctor/data_end.h>
 
+#include <base/arithmetic.h>
 #include <base/encoding/text.h>
 #include <base/slice.h>
+#include <statemachine/statemachine.h>
+#include <statemachine/statemachine_members.h>
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+
+struct data_end data_end_of_backup(uint64_t cluster, const struct statemachine *sm)
+{
+    const raft_index applied = statemachine_applied(sm);
+    return (struct data_end){ .cluster = cluster,
+                              .timeline = statemachine_timeline(sm),
+                              .last = { .index = applied, .term = statemachine_applied_term(sm) },
+                              .applied = applied,
+                              .revision = statemachine_applied_revision(sm) };
+}
 
 /* The ids come last: they have a fixed length, so a text that is cut off is noticed. */
 void data_end_text(const struct data_end *end, char out[DATA_END_TEXT_MAX])
@@ -44,23 +57,29 @@ static bool are_known_to_differ(uint64_t a, uint64_t b)
     return a != 0 && b != 0 && a != b;
 }
 
+/* An entry raises the revision by at most one, unless it is a restore's jump or an import. */
+static bool has_jumped(const struct data_end *from, const struct data_end *to)
+{
+    return saturating_sub(to->revision, from->revision) >
+           saturating_sub(to->applied, from->applied);
+}
+
 enum backup_verdict data_end_judge(const struct data_end *backup, const struct data_end *survivor)
 {
-    if (are_known_to_differ(backup->cluster, survivor->cluster) ||
-        are_known_to_differ(backup->timeline, survivor->timeline))
-        return VERDICT_OTHER_CLUSTER;
+    /* A restore or recovery keeps the timeline, and changes the cluster's id. */
+    if (are_known_to_differ(backup->timeline, survivor->timeline))
+        return VERDICT_UNRELATED;
+    if (are_known_to_differ(backup->cluster, survivor->cluster))
+        return VERDICT_RELATED;
+    /* Two restores of one backup get the same id, but jump to revisions that are far apart. */
+    if (survivor->is_restored && survivor->applied != 0 && survivor->revision == 0)
+        return VERDICT_NEEDS_REVISION;
+    if (survivor->is_restored && (has_jumped(survivor, backup) || has_jumped(backup, survivor)))
+        return VERDICT_RELATED;
     /* The term counts first: a former leader can have many entries that were never committed
      * (the Raft paper, section 5.4.1). */
     if (!raft_is_before(survivor->last, backup->last))
         return VERDICT_NOT_LATER;
-    if (backup->revision < survivor->revision)
-        return VERDICT_OTHER_CLUSTER;
-    if (survivor->is_restored && survivor->applied != 0 && survivor->revision == 0)
-        return VERDICT_NEEDS_REVISION;
-    /* Two restores of one backup have the same ids, but jump to revisions that are far apart.
-     * Afterwards an entry raises the revision by at most one, unless it belongs to an import. */
-    bool may_be_twin = survivor->is_restored &&
-                       backup->revision + survivor->applied > survivor->revision + backup->applied;
     bool knows_ids = survivor->cluster != 0 && survivor->timeline != 0 && backup->timeline != 0;
-    return knows_ids && !may_be_twin ? VERDICT_LATER : VERDICT_LATER_UNPROVEN;
+    return knows_ids ? VERDICT_LATER : VERDICT_RELATED;
 }

@@ -18,16 +18,21 @@ struct data_end {
     uint64_t revision;
 };
 
+struct statemachine;
+struct data_end data_end_of_backup(uint64_t cluster, const struct statemachine *sm);
+
 enum { DATA_END_TEXT_MAX = 128 };
 void data_end_text(const struct data_end *end, char out[DATA_END_TEXT_MAX]);
 /* Returns false if `text` is not from data_end_text, or is cut off. */
 bool data_end_parse(const char *text, struct data_end *out);
 
 enum backup_verdict {
-    VERDICT_OTHER_CLUSTER,
-    VERDICT_NOT_LATER,
     VERDICT_LATER,
-    VERDICT_LATER_UNPROVEN, /* It ends later, but may be from another cluster. */
+    VERDICT_NOT_LATER,
+    VERDICT_UNRELATED,
+    /* The backup may be from a cluster before or after a restore or recovery.  Only the operator
+     * knows which of the two has the latest writes. */
+    VERDICT_RELATED,
     VERDICT_NEEDS_REVISION, /* A restarted node hides its revision until it has met a leader. */
 };
 enum backup_verdict data_end_judge(const struct data_end *backup, const struct data_end *survivor);

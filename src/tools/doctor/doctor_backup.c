@@ -20,8 +20,8 @@
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_leases.h>
-#include <statemachine/statemachine_members.h>
 #include <statemachine/statemachine_restore.h>
+#include <tools/doctor/survivor_advice.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -190,64 +190,15 @@ struct newest {
     struct data_end end;
 };
 
-static struct data_end end_of(uint64_t cluster, const struct statemachine *sm)
-{
-    const raft_index applied = statemachine_applied(sm);
-    return (struct data_end){ .cluster = cluster,
-                              .timeline = statemachine_timeline(sm),
-                              .last = { .index = applied, .term = statemachine_applied_term(sm) },
-                              .applied = applied,
-                              .revision = statemachine_applied_revision(sm) };
-}
-
 static enum err describe_newest(void *arg, struct statemachine *sm, uint64_t revision)
 {
     struct newest *newest = arg;
     (void)revision;
-    newest->end = end_of(newest->end.cluster, sm);
+    newest->end = data_end_of_backup(newest->end.cluster, sm);
     passed(newest->report, "newest", "revision %s has %s; digest %016" PRIx64 "; entry %" PRIu64,
            MOMENT_TEXT(statemachine_applied_moment(sm)), COUNTED(statemachine_keys(sm), "key"),
            statemachine_digest(sm), statemachine_applied(sm));
     return OK;
-}
-
-static void advise_on_survivor(struct report *report, const char *path, uint64_t run,
-                               enum backup_verdict verdict)
-{
-    char source[TEXT_SHELL_MAX + 32], advice[sizeof source + 128];
-    int used = snprintf(source, sizeof source, "%s", SHELL_PATH(path));
-    if (run != 0)
-        snprintf(source + used, sizeof source - (size_t)used, " --run=%" PRIu64, run);
-    switch (verdict) {
-    case VERDICT_OTHER_CLUSTER:
-        noted(report, "survivor", "compare any other backup or --run, or else recover the survivor",
-              "this backup is from another cluster");
-        break;
-    case VERDICT_NOT_LATER:
-        noted(report, "survivor", "recover the survivor", "this backup has nothing newer");
-        break;
-    case VERDICT_LATER:
-        snprintf(
-            advice, sizeof advice,
-            "on each node, with its flags and an empty data directory, run holdfast restore %s",
-            source);
-        noted(report, "survivor", advice, "this backup has more");
-        break;
-    case VERDICT_LATER_UNPROVEN:
-        snprintf(advice, sizeof advice,
-                 "restore it only if it has your latest writes: holdfast export --backup=%s",
-                 source);
-        warning(report, "survivor", advice,
-                "this backup ends later, but may be from another cluster, such as a second restore "
-                "of the same data");
-        break;
-    case VERDICT_NEEDS_REVISION:
-        warning(report, "survivor",
-                "stop it, run holdfast recover with its flags but without --yes, and use the text "
-                "that this prints",
-                "this backup ends later, but the running survivor does not say enough to compare");
-        break;
-    }
 }
 
 static void check_age(struct report *report, uint64_t current_ms, uint64_t max_age_ms)
@@ -289,14 +240,14 @@ int doctor_backup(struct report *report, const char *path, uint64_t run, uint64_
     struct newest newest = { .report = report };
     if (err == OK) {
         passed(report, "cluster", "the data is from the cluster %016" PRIx64, source.file.cluster);
-        newest.end = end_of(source.file.cluster, source.file.sm);
+        newest.end = data_end_of_backup(source.file.cluster, source.file.sm);
     }
     if (err == OK && source.folder != NULL)
         err = backup_source_read(&source, describe_newest, &newest);
     else if (err == OK)
         describe_backup(report, &source.file);
     if (err == OK && survivor != NULL)
-        advise_on_survivor(report, path, run, data_end_judge(&newest.end, survivor));
+        survivor_advise(report, path, run, &newest.end, survivor);
     if (err == OK)
         check_jump(report, source.newest);
     if (err == OK)
