@@ -37,7 +37,7 @@ class ConsolePage(unittest.TestCase):
             [],
         )
 
-    def until(self, what, read, is_right):
+    def until(self, what, read, is_right, **waiting):
         last = [None]
 
         def check():
@@ -45,9 +45,10 @@ class ConsolePage(unittest.TestCase):
             return is_right(last[0])
 
         try:
-            wait_for(what, check, every=0.1)
+            wait_for(what, check, every=0.1, **waiting)
         except AssertionError as error:
             raise AssertionError(f"{error}; it is {last[0]!r:.2000}") from None
+        return last[0]
 
     def see(self, selector, *texts):
         self.until(
@@ -59,13 +60,16 @@ class ConsolePage(unittest.TestCase):
     def gone(self, selector):
         self.until(f"{selector} is gone", lambda: self.browser.text(selector), lambda shown: shown is None)
 
-    def see_all(self, selector, texts):
+    def see_all(self, selector, texts, **waiting):
         script = (
             "return [...document.querySelectorAll(arguments[0])].filter(e => e.checkVisibility())"
             ".map(e => e.textContent)"
         )
         self.until(
-            f"{selector} shows {texts}", lambda: self.browser.run(script, selector), lambda shown: shown == texts
+            f"{selector} shows {texts}",
+            lambda: self.browser.run(script, selector),
+            lambda shown: shown == texts,
+            **waiting,
         )
 
     def listed(self, *names):

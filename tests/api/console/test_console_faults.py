@@ -179,11 +179,13 @@ class LostLeader(Page):
                 self.see("#trouble", missing, "1 of 3 voters, and a majority is 2")
                 self.see_all("#cluster-view button", [])
                 self.review("no-majority")
-            command = browser.text("#trouble").partition("holdfast doctor")[2].split()[0]
+            # While the node is slow to answer, the page says that instead.
+            trouble = self.until("it advises", lambda: browser.text("#trouble"), lambda text: missing in (text or ""))
+            command = trouble.partition("holdfast doctor")[2].split()[0]
             report = run("doctor", command).stdout
             for advice in "start more of them", "their disks are lost for good, see a lost majority in holdfast(1)":
                 self.assertIn(advice, " ".join(report.lower().split()))
-                self.assertIn(advice, browser.text("#trouble").lower())
+                self.assertIn(advice, trouble.lower())
 
     def test_a_node_that_is_cut_off_speaks_only_for_itself(self):
         folder, ports = self.enterContext(tempfile.TemporaryDirectory(prefix="holdfast-test-")), Ports()
@@ -281,12 +283,18 @@ class ManyLeases(Page):
         self.node = self.enterContext(Cluster(1, environment=STABLE_LEADER)).wait_ready()
 
     def locks(self, *names):
-        self.see_all("#locks tbody th", list(names))
+        def reads():
+            routes = self.node.request("GET", "/stats").json()["requests"]["by_route"]
+            return sum(routes[name].get("200", 0) for name in routes if name.startswith(("GET /leases", "GET /locks")))
+
+        # A search takes up to 500 requests.  Further ones are no progress, because the page keeps searching.
+        last = reads() + 500
+        self.see_all("#locks tbody th", list(names), progress=lambda: min(reads(), last))
 
     def test_a_lock_is_found_among_many(self):
         names = [f"jobs/{i:03}" for i in range(350)]
         for name in *names, "Nightly-Report":
-            ask(self.node, "POST", f"/locks/{name}?ttl=1h")
+            self.assertEqual(ask(self.node, "POST", f"/locks/{name}?ttl=1h").status, 200)
         browser.open(f"{self.node.url}/ui#/leases")
         self.locks("Nightly-Report", *names[:49])
         browser.press("#locks .pages a", "Next")

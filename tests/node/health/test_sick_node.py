@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from support import grpc_client as g
 from support import ram_disk
-from support.cluster import HANG_S, STABLE_LEADER, Cluster, ask, main, wait_for
+from support.cluster import HANG_S, PATIENT, Cluster, ask, main, wait_for
 from support.etcd_auth import TABLE
 from support.etcd_channels import GO_CLIENT, UNSENT, WithChannels, under
 from support.members import lead
@@ -54,7 +54,7 @@ class SickNode(WithChannels):
         self.assertIn("header", unfinished.send(key=b"plain").end().receive(), "other calls go on")
 
     def test_waiting_clients_are_sent_away(self):
-        cluster = Cluster(3, environment=STABLE_LEADER)
+        cluster = Cluster(3, environment=PATIENT)
         healthy, other, sick = cluster.nodes
         with contextlib.ExitStack() as stack:
             pool = stack.enter_context(ThreadPoolExecutor())
