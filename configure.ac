@@ -1,5 +1,5 @@
 AC_PREREQ([2.69])
-AC_INIT([holdfast], [0.3.0], [], [holdfast])
+AC_INIT([holdfast], [0.4.0], [], [holdfast])
 AC_CONFIG_SRCDIR([src/raft/raft.h])
 AC_CONFIG_AUX_DIR([build-aux])
 AC_CONFIG_MACRO_DIRS([m4])

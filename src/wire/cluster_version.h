@@ -37,7 +37,7 @@
  * upgraded and the cluster version has been raised. */
 
 /* Version 1 was used during development and never released.  No program supports it. */
-enum { CLUSTER_VERSION_FIRST = 2, CLUSTER_VERSION_NEWEST = 3 };
+enum { CLUSTER_VERSION_FIRST = 2, CLUSTER_VERSION_NEWEST = 4 };
 
 /* Returns CLUSTER_VERSION_NEWEST.  Upgrade tests replace this function at link time, to simulate a
  * future release that supports the test-only command type COMMAND_NEXT. */

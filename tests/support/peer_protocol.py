@@ -7,7 +7,7 @@ import random
 import struct
 
 ENVELOPE, FRAME_HEADER = 64, 24
-FORMAT_VERSION, CLUSTER_VERSION = 10, 3
+FORMAT_VERSION, CLUSTER_VERSION = 10, 4
 BODY_MAX = 12 * 1024 * 1024
 # The body of POST /cluster/members on the raft port, for a node that does not exist.
 JOIN = {

@@ -83,6 +83,14 @@ static const struct version versions[CLUSTER_VERSION_NEWEST + 1] = {
                    .budgets_have_teams = true,
                    .roles_have_limits = true },
     },
+    [4] = {
+        .rules = { .operations_max = 10241,
+                   .jump_spares_own_leases = true,
+                   .records_authors = true,
+                   .quotas_judge_net_effect = true,
+                   .budgets_have_teams = true,
+                   .roles_have_limits = true },
+    },
 };
 
 const struct version_rules *version_rules(uint16_t version)
