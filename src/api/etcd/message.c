@@ -6,6 +6,7 @@
  * valid messages to protobuf-c. */
 #include <api/etcd/message.h>
 
+#include <api/etcd/errors.h>
 #include <base/err.h>
 #include <base/limits.h>
 
@@ -64,17 +65,39 @@ static bool take_content(struct slice *rest, unsigned wire_type, struct slice *o
     }
 }
 
-/* Returns true if all varints in `content` are values of the enum `type`.  Every enum in etcd.proto
- * numbers its values 0, 1, 2 and so on, so one comparison is enough. */
-static bool enums_valid(const ProtobufCEnumDescriptor *type, struct slice content, int *fields_left)
+bool message_refuse_enum(const ProtobufCFieldDescriptor *field, struct problem *problem)
 {
+    const ProtobufCEnumDescriptor *type = field->descriptor;
+    if (type == &etcd__range_request__order__descriptor ||
+        type == &etcd__range_request__target__descriptor)
+        return problem_set(problem, ERR_BAD_REQUEST, "", ETCD_PREFIX "invalid sort option");
+    return problem_set(problem, ERR_BAD_REQUEST, "",
+                       "\"%s\" is invalid: it must be one of the values from %s (0) to %s (%u)",
+                       field->name, type->values[0].name, type->values[type->n_values - 1].name,
+                       type->n_values - 1);
+}
+
+/* The state of the walk over one request. */
+struct walk {
+    int fields_left;
+    const ProtobufCFieldDescriptor *unknown_enum; /* The field whose value has ended the walk. */
+};
+
+/* Returns true if all varints in `content` are values of the field's enum.  Every enum in
+ * etcd.proto numbers its values 0, 1, 2 and so on, so one comparison is enough. */
+static bool enums_valid(const ProtobufCFieldDescriptor *field, struct slice content,
+                        struct walk *walk)
+{
+    const ProtobufCEnumDescriptor *type = field->descriptor;
     uint64_t value;
-    while (content.size > 0) {
-        *fields_left -= 1;
-        if (*fields_left < 0 || !take_varint(&content, &value) || value >= type->n_values)
+    while (content.size > 0 && walk->unknown_enum == NULL) {
+        walk->fields_left -= 1;
+        if (walk->fields_left < 0 || !take_varint(&content, &value))
             return false;
+        if (value >= type->n_values)
+            walk->unknown_enum = field;
     }
-    return true;
+    return walk->unknown_enum == NULL;
 }
 
 /* Removes the first field from *rest, and returns its field number and its content.  Returns false
@@ -90,16 +113,16 @@ static bool take_field(struct slice *rest, unsigned *number, struct slice *conte
 }
 
 static bool is_valid(const ProtobufCMessageDescriptor *type, struct slice rest, int depth_left,
-                     int *fields_left);
+                     struct walk *walk);
 
 static bool is_valid_content(const ProtobufCFieldDescriptor *field, struct slice content,
-                             int depth_left, int *fields_left)
+                             int depth_left, struct walk *walk)
 {
     switch (field->type) {
     case PROTOBUF_C_TYPE_MESSAGE:
-        return is_valid(field->descriptor, content, depth_left - 1, fields_left);
+        return is_valid(field->descriptor, content, depth_left - 1, walk);
     case PROTOBUF_C_TYPE_ENUM:
-        return enums_valid(field->descriptor, content, fields_left);
+        return enums_valid(field, content, walk);
     case PROTOBUF_C_TYPE_STRING:
         /* protobuf-c stores a C string, which a NUL byte would silently truncate. */
         return memchr(content.data, 0, content.size) == NULL;
@@ -109,23 +132,23 @@ static bool is_valid_content(const ProtobufCFieldDescriptor *field, struct slice
 }
 
 /* Returns true if `rest` is a well-formed message of this type, within the limits on nesting and on
- * the number of fields.  Subtracts the fields that it finds from *fields_left. */
+ * the number of fields.  Subtracts the fields that it finds from `walk`. */
 static bool is_valid(const ProtobufCMessageDescriptor *type, struct slice rest, int depth_left,
-                     int *fields_left)
+                     struct walk *walk)
 {
     uint64_t seen = 0;
     while (rest.size > 0) {
         struct slice content;
         unsigned number;
-        *fields_left -= 1;
-        if (depth_left == 0 || *fields_left < 0 || !take_field(&rest, &number, &content))
+        walk->fields_left -= 1;
+        if (depth_left == 0 || walk->fields_left < 0 || !take_field(&rest, &number, &content))
             return false;
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(type, number);
         /* Count an unknown field as several fields, because protobuf-c stores it in many times more
          * memory than its encoding takes. */
         if (field == NULL) {
-            *fields_left -= UNKNOWN_COST;
+            walk->fields_left -= UNKNOWN_COST;
             continue;
         }
         /* Refuse a second occurrence of a field, unless the field is declared `repeated`.
@@ -135,7 +158,7 @@ static bool is_valid(const ProtobufCMessageDescriptor *type, struct slice rest, 
         if ((seen & bit) != 0 && field->label != PROTOBUF_C_LABEL_REPEATED)
             return false;
         seen |= bit;
-        if (!is_valid_content(field, content, depth_left, fields_left))
+        if (!is_valid_content(field, content, depth_left, walk))
             return false;
     }
     return true;
@@ -155,11 +178,13 @@ void *message_unpack(struct arena *arena, const ProtobufCMessageDescriptor *type
                      struct slice bytes, struct problem *problem)
 {
     ProtobufCAllocator allocator = { arena_allocate, free_nothing, arena };
-    int fields_left = MESSAGE_FIELDS_MAX;
+    struct walk walk = { .fields_left = MESSAGE_FIELDS_MAX };
     void *message = NULL;
-    if (is_valid(type, bytes, MESSAGE_DEPTH_MAX, &fields_left))
+    if (is_valid(type, bytes, MESSAGE_DEPTH_MAX, &walk))
         message = protobuf_c_message_unpack(type, &allocator, bytes.size, bytes.data);
-    if (message == NULL)
+    if (walk.unknown_enum != NULL)
+        message_refuse_enum(walk.unknown_enum, problem);
+    else if (message == NULL)
         problem_set(problem, ERR_BAD_REQUEST, "",
                     "the message is invalid, nested deeper than %d, or has more than %d fields",
                     MESSAGE_DEPTH_MAX, MESSAGE_FIELDS_MAX);

@@ -32,6 +32,8 @@ void *message_unpack(struct arena *arena, const ProtobufCMessageDescriptor *type
  * error in `problem`, if the JSON is invalid. */
 void *message_read_json(struct arena *arena, const ProtobufCMessageDescriptor *type,
                         struct slice *text, struct problem *problem);
+/* Fills `problem` for a value that the field's enum lacks, and returns false. */
+bool message_refuse_enum(const ProtobufCFieldDescriptor *field, struct problem *problem);
 void message_write_json(struct json *out, const char *name, const ProtobufCMessage *message);
 /* Writes the message's fields into a JSON object that the caller has already opened. */
 void message_write_members(struct json *out, const ProtobufCMessage *message);

@@ -213,6 +213,8 @@ static bool read_value(struct arena *arena, const ProtobufCFieldDescriptor *fiel
         return message != NULL;
     }
     const char *wanted = read_scalar(arena, field, item, out);
+    if (wanted != NULL && field->type == PROTOBUF_C_TYPE_ENUM)
+        return message_refuse_enum(field, problem);
     return wanted == NULL ||
            problem_set(problem, ERR_BAD_REQUEST, "", "\"%s\" must be %s", field->name, wanted);
 }

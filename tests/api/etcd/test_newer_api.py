@@ -7,7 +7,7 @@ import time
 from support import grpc_client as g
 from support import ram_disk
 from support.cluster import PATIENT, Cluster, SharedCluster, main, wait_for
-from support.etcd_auth import call, gateway
+from support.etcd_auth import by_gateway, by_grpc, call, gateway
 from support.etcd_channels import GO_CLIENT, UNSENT, WithChannels, under
 
 HEALTH_WATCH = g.Method("/grpc.health.v1.Health/Watch", "HealthRequest", "HealthResponse")
@@ -127,6 +127,24 @@ class OneNode(WithChannels, SharedCluster):
         self.assertTrue(watch.send(create_request={"key": b"late"}).receive()["created"])
         self.assertEqual(keep.send(ID=lease).receive()["TTL"], 600)
         self.assert_ends(keep.end(), 0, "")
+
+    def test_an_unknown_value_of_an_enum_is_named(self):
+        sort = "^etcdserver: invalid sort option$"
+        for method, message, text in (
+            ("Range", {"key": b"k", "sort_order": 3}, sort),
+            ("Range", {"key": b"k", "sort_target": -1}, sort),
+            ("Txn", {"failure": [{"request_range": {"key": b"k", "sort_target": 5}}]}, sort),
+            ("Txn", {"compare": [{"key": b"k", "result": 4}]}, r'"result" is invalid: .* to NOT_EQUAL \(3\)'),
+            ("Txn", {"compare": [{"key": b"k", "target": 5}]}, '"target" is invalid'),
+            ("Watch", {"create_request": {"key": b"k", "filters": [0, 2]}}, '"filters" is invalid'),
+            ("Alarm", {"action": 3}, '"action" is invalid'),
+            ("RoleGrantPermission", {"name": b"r", "perm": {"permType": 3}}, '"permType" is invalid'),
+        ):
+            for by in by_grpc, by_gateway:
+                with self.subTest(by.__name__, message=message):
+                    (code, said), _ = by(self.node, method, None, message)
+                    self.assertEqual(code, 3)
+                    self.assertRegex(said, text)
 
     def test_versions_and_the_newer_fields_are_reported(self):
         version, status = self.node.request("GET", "/version").json(), call(self.node, "Status")
