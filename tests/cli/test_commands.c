@@ -686,7 +686,7 @@ TEST(a_role_is_printed_in_the_syntax_that_sets_it)
     expect_target(1, "/auth/roles/%61%20%70%70?");
     ck_assert_str_eq(request.body, "{\"permissions\":[{\"prefix\":\"app/\",\"access\":\"read\"},"
                                    "{\"key\":\"a:b=c\",\"access\":\"write\"},"
-                                   "{\"start_b64\":\"AA==\",\"access\":\"read\"},"
+                                   "{\"all\":true,\"access\":\"read\"},"
                                    "{\"admin\":[\"members\",\"backup\"]}]}");
     ck_assert_ptr_nonnull(strstr(out, "app read:app/ write=a:b=c all:read admin:members,backup\n"));
 }
@@ -701,12 +701,9 @@ TEST(a_role_is_not_set_if_its_present_limits_cannot_be_read)
 
 TEST(an_undo_during_an_upgrade_names_the_plain_revert)
 {
-    fake_respond(fake, 400, NULL, ERROR("bad_request", "false", "not_applied")); /* 0.2.0 */
     fake_respond(fake, 409, NULL, ERROR("not_finalized", "false", "not_applied"));
-    for (int i = 0; i < 2; i++) {
-        ck_assert_int_ne(run("revert", "--undo=8", "--prefix=a b/"), 0);
-        ck_assert_msg(strstr(err, " --to=7 --prefix='a b/'\n") != NULL, "%s", err);
-    }
+    ck_assert_int_ne(run("revert", "--undo=8", "--prefix=a b/"), 0);
+    ck_assert_msg(strstr(err, " --to=7 --prefix='a b/'\n") != NULL, "%s", err);
 }
 
 TEST(token_creation_prints_only_the_secret)

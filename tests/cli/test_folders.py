@@ -1,7 +1,7 @@
 """holdfast push and pull.
 
 HOLDFAST_FOLDER_ROUNDS: how many random folders make the round trip (15).
-HOLDFAST_OLD: the program of release 0.2.0, for the test against its nodes."""
+HOLDFAST_OLD: the program of the last release, for the test against its nodes."""
 
 import base64
 import contextlib
@@ -683,13 +683,18 @@ class OtherClusters(unittest.TestCase):
             as_reader = f"--token-file={cluster.directory}/reader"
             self.assertEqual([run(*push, as_reader, *more).returncode for more in (["--dry-run"], [])], [0, 2])
 
-    @unittest.skipUnless(os.environ.get("HOLDFAST_OLD"), "needs release 0.2.0")
+    @unittest.skipUnless(os.environ.get("HOLDFAST_OLD"), "needs the last release")
     def test_nodes_of_the_last_release_serve_both_commands(self) -> None:
         cluster = Cluster(1)
         self.addCleanup(cluster.close)
         releases.start(cluster.nodes[0], os.environ["HOLDFAST_OLD"])
         cluster.wait_ready()
-        self.round_trip(cluster)
+        self.assertIn("--undo=", self.round_trip(cluster))
+
+    def test_a_cluster_at_version_2_is_offered_a_plain_revert(self) -> None:
+        with releases.at_version_2() as cluster:
+            self.assertEqual(cluster.nodes[0].request("DELETE", "/kv?prefix=app/").status, 200)
+            self.assertIn("--to=", self.round_trip(cluster, f"--token-file={root_file(cluster)}"))
 
 
 if __name__ == "__main__":

@@ -3,7 +3,6 @@
 
 import concurrent.futures
 import fcntl
-import http.server
 import json
 import os
 import pty
@@ -15,7 +14,6 @@ import ssl
 import struct
 import subprocess
 import termios
-import threading
 import unittest
 
 from support.auth import JSON, ROOT, make_token, root_file, set_role
@@ -47,16 +45,6 @@ class Terminal:
         self.process.kill()
         self.process.wait()
         os.close(self.ours)
-
-
-class OldRaftPort(http.server.BaseHTTPRequestHandler):
-    """Answers as 0.2.0 does."""
-
-    def do_GET(self):
-        self.send_error(404)
-
-    def log_message(self, *_):
-        pass
 
 
 class Teams(unittest.TestCase):
@@ -205,12 +193,12 @@ class Healthy(Teams):
 class Failing(Teams):
     @classmethod
     def flags(cls):
-        return ("--insecure",)  # so that a plain server can stand in for an old member
+        return ("--insecure",)
 
     def check_window(self, terminal):
-        lines = wait_for("a complete screen", lambda: (lines := terminal.frame())[1] == "" and lines)
+        lines = wait_for("a complete screen", lambda: "missing" not in "".join(lines := terminal.frame()) and lines)
         self.assertEqual((len(lines), max(map(len, lines))), (7, 40), lines)
-        self.assertRegex(lines[2], "^CLIENT .*>$")
+        self.assertRegex(lines[lines.index("") + 1], "^CLIENT .*>$")  # below the notes on nodes that have just started
         self.assertRegex(lines[-1], r"^\d+ more")
 
     def check_missing(self):
@@ -231,12 +219,6 @@ class Failing(Teams):
         self.other.pause()
         self.check_missing()
         self.other.kill()
-        with http.server.ThreadingHTTPServer((self.leader.host, self.leader.raft_port), OldRaftPort) as server:
-            threading.Thread(target=server.serve_forever).start()
-            try:
-                self.assertIn(f"{self.leader.name} is missing: it is too old", self.top(PATIENT, status=3).stderr)
-            finally:
-                server.shutdown()
 
         self.asked.kill()
         wait_for("the screen is dated", lambda: terminal.frame()[1].startswith("OUT OF DATE"))

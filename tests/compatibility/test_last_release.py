@@ -7,11 +7,34 @@ import shutil
 import unittest
 
 from backup.continuous_backup import put
+from support.auth import root_file
 from support.cluster import PROGRAM, Cluster, ask, main
 from support.follower import Follower
-from support.releases import NEWEST, NEXT, endpoints, run, start
+from support.releases import NEWEST, NEXT, at_version_2, endpoints, run, start
 
 OLD = os.environ.get("HOLDFAST_OLD", PROGRAM)
+
+# In this order, each with a pattern for its output.  {revision} is the latest revision.
+COMMANDS = (
+    ("put a/k 1", "^"),
+    ("put a/k 2", "^"),
+    ("revert a/k --undo={revision} --yes", "^"),
+    ("get a/k", "^1"),
+    ("history a/k", "2"),
+    ("quota set a/ --keys=5", "20%  a/"),
+    ("quota list", "20%  a/"),
+    ("usage --depth=1", "20%  a/"),
+    ("quota delete a/", "is deleted"),
+    ("doctor", "node1 leads"),
+    ("role set a all:read write:a/ --rate=100 --bytes=1MiB", "a all:read write:a/"),
+    ("token create a --role=a", "hf_"),
+    ("top", r"127\.0\.0\.1 "),
+    ("top --slow", "key a/"),
+    ("member list", r"leader .* 0 +ok"),
+    ("info", r"leader .* 0 +ok"),
+    ("status", "node1"),
+    ("upgrade status", "node1"),
+)
 
 
 class LastRelease(unittest.TestCase):
@@ -28,15 +51,26 @@ class LastRelease(unittest.TestCase):
         status, output = run(*words.split(), endpoints(self.cluster), "--timeout=60s")
         return status, output
 
-    def test_what_old_nodes_lack_is_explained(self) -> None:
-        if self.version > 2:
-            self.skipTest("needs release 0.2.0")
-        for words in (
-            *("quota list", "quota set a/ --keys=1", "quota delete a/", "usage --depth=1", "top"),
-            *("role set a read:a --rate=1", "role set a read:a --bytes=1MiB"),
-        ):
-            status, output = self.command(words)
-            self.assertEqual((status, "too old; upgrade them to 0.3.0" in output), (3, True), (words, output))
+    def check_commands(self, program: str) -> None:
+        for words, expected in COMMANDS:
+            line = words.format(revision=self.node.status()["revision"])
+            status, output = run(*line.split(), endpoints(self.cluster), "--timeout=60s", program=program)
+            self.assertEqual(status, 0, (words, output))
+            self.assertRegex(output, expected, words)
+
+    def test_the_new_commands_work_with_old_nodes(self) -> None:
+        self.check_commands(self.new)
+
+    def test_the_old_commands_work_with_new_nodes(self) -> None:
+        start(self.node, self.new)
+        self.cluster.wait_ready()
+        self.check_commands(OLD)
+
+    def test_the_old_commands_work_after_the_upgrade_is_finalized(self) -> None:
+        start(self.node, self.new)
+        self.cluster.wait_ready()
+        self.assertEqual(self.command("upgrade finalize --yes")[0], 0)
+        self.check_commands(OLD)
 
     def test_finalize_says_whether_it_has_changed_anything(self) -> None:
         for words in "upgrade finalize --yes", "upgrade finalize":
@@ -88,6 +122,18 @@ class LastRelease(unittest.TestCase):
 
     def test_a_backup_that_has_saved_only_the_entries_of_the_upgrade_makes_a_checkpoint(self) -> None:
         self.check_backup(has_seen_upgrade=True)
+
+
+class Version2(unittest.TestCase):
+    def test_what_needs_the_upgrade_to_be_finalized_says_so(self) -> None:
+        with at_version_2() as cluster:
+            flags = endpoints(cluster), f"--token-file={root_file(cluster)}", "--timeout=60s"
+            for words in "quota list", "usage --depth=1", "top", "role set everything all:read":
+                status, output = run(*words.split(), *flags)
+                self.assertEqual(status, 0, (words, output))
+            for words in "quota set a/ --keys=1", "role set a read:a --rate=1", "role set a read:a --bytes=1MiB":
+                status, output = run(*words.split(), *flags)
+                self.assertEqual((status != 0, "holdfast upgrade finalize" in output), (True, True), (words, output))
 
 
 if __name__ == "__main__":

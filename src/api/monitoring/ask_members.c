@@ -141,8 +141,6 @@ static void read_response(const struct http_client_response *response, struct me
         snprintf(answer->why, sizeof answer->why, "it did not answer (%s)", response->why);
     } else if (response->status == 200) {
         answer->body = blob_ref(response->body);
-    } else if (response->status == 404) {
-        snprintf(answer->why, sizeof answer->why, "it is too old; upgrade it to 0.3.0 or later");
     } else {
         cJSON *json =
             cJSON_ParseWithLength((const char *)response->body->data, response->body->size);

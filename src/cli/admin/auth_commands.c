@@ -84,9 +84,8 @@ static cJSON *read_permission(const char *word)
         cJSON_AddItemToObject(permission, "admin", names_of(rest));
         return permission;
     }
-    /* Nodes of 0.2.0 know no member "all", but all nodes know the range from the smallest key. */
     if (is_all)
-        cJSON_AddStringToObject(permission, "start_b64", SMALLEST_KEY_B64);
+        cJSON_AddTrueToObject(permission, "all");
     else
         cJSON_AddStringToObject(permission, word[size] == ':' ? "prefix" : "key", rest);
     cJSON_AddStringToObject(permission, "access", access);
@@ -190,8 +189,6 @@ static int set_role(struct session *session, const char *path, int argc, char **
                                           { "bytes", session->flags.role_bytes },
                                           { 0 } };
     struct holdfast_result *result = client_put_limits(session, path, role, limits);
-    if (result->error == HOLDFAST_BAD_REQUEST)
-        return client_fail_recent(session, result);
     int status = client_show_parsed(session, result, print_roles);
     if (status == COMMAND_OK && !session->flags.json)
         printf("Give it to an identity with: holdfast token create NAME --role=%s > NAME.token\n",

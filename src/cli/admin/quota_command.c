@@ -85,12 +85,6 @@ static bool report_counting(const struct holdfast_result *result)
     return row.is_counting;
 }
 
-static int show(struct session *session, struct holdfast_result *result, client_print_fn *print)
-{
-    return result->error == HOLDFAST_OK ? client_show(session, result, print)
-                                        : client_fail_recent(session, result);
-}
-
 static int set_quota(struct session *session, struct holdfast_bytes prefix)
 {
     const struct given_limit limits[] = { { "max_bytes", session->flags.max_bytes },
@@ -109,13 +103,13 @@ static int set_quota(struct session *session, struct holdfast_bytes prefix)
     if (lifts && strcmp(result->code, "bad_request") == 0)
         return client_fail_with(session, result,
                                 "to lift a quota's last limit: holdfast quota delete PREFIX");
-    return show(session, result, print_one);
+    return client_show(session, result, print_one);
 }
 
 static int delete_quota(struct session *session, struct holdfast_bytes prefix)
 {
     char *path = client_key_path("/quotas/", prefix, "");
-    int status = show(session, client_request(session, "DELETE", path, NULL), NULL);
+    int status = client_show(session, client_request(session, "DELETE", path, NULL), NULL);
     free(path);
     if (status == COMMAND_OK && !session->flags.json)
         puts("the quota is deleted; its keys remain");
@@ -131,7 +125,8 @@ int client_quota(struct session *session, int argc, char **argv)
     if (has_limit && !sets)
         return usage_error("--bytes and --keys are only for: holdfast quota set PREFIX");
     if (strcmp(what, "list") == 0 && argc <= 1)
-        return show(session, holdfast_document(session->db, "/quotas", &session->call), print_list);
+        return client_show(session, holdfast_document(session->db, "/quotas", &session->call),
+                           print_list);
     if (argc != 2 || (!sets && strcmp(what, "delete") != 0))
         return usage_error("quota takes: list | set PREFIX | delete PREFIX, as in: " EXAMPLE);
     if (sets && !has_limit)

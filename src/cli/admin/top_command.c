@@ -14,7 +14,6 @@
 #include <holdfast/client.h>
 #include <tools/connect.h>
 #include <tools/quota_row.h>
-#include <tools/visits.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>
@@ -37,31 +36,7 @@ static const char *printable(const char *text, char out[TEXT_SHELL_MAX])
 #define PRINTABLE(text) printable(text, (char[TEXT_SHELL_MAX]){ 0 })
 #define TEXT(object, name) PRINTABLE(tree_text_or_empty(object, name))
 
-/* ---- Asking */
-
-/* During an upgrade, the node that answers first may not know the route yet. */
-static struct holdfast_result *fetch(struct session *session, const char *path)
-{
-    struct holdfast_result *result = holdfast_document(session->db, path, &session->call);
-    if (!client_is_too_old(result))
-        return result;
-    struct holdfast_result *info = holdfast_info(session->db, &session->call);
-    struct holdfast_call call = session->call;
-    struct visits visits;
-    client_visit_nodes(session, info, &visits);
-    for (size_t i = 0; i < visits.n && client_is_too_old(result); i++) {
-        if (visits.at[i].outcome != VISIT_OK || !visit_is_trusted(&visits.at[i], info))
-            continue;
-        call.node = visits.at[i].url;
-        struct holdfast_result *other = holdfast_document(session->db, path, &call);
-        bool is_witness = strcmp(other->code, "witness") == 0;
-        holdfast_result_free(is_witness ? other : result);
-        result = is_witness ? result : other;
-    }
-    visits_fini(&visits);
-    holdfast_result_free(info);
-    return result;
-}
+/* ---- What the figures lack */
 
 /* Names the members whose figures are missing, and returns how many there are. */
 static int print_missing(FILE *out, const char *before, const cJSON *answer)
@@ -237,7 +212,8 @@ static int refresh(struct session *session, const char *path, struct holdfast_re
     for (unsigned i = 1; i < window.ws_row; i++)
         putchar('\n');
     fflush(stdout);
-    for (; connect_should_retry(&retry, result); result = fetch(session, path)) {
+    for (; connect_should_retry(&retry, result);
+         result = holdfast_document(session->db, path, &session->call)) {
         if (result->error == HOLDFAST_OK) {
             cJSON_Delete(answer);
             answer = cJSON_ParseWithLength(result->json.data, result->json.size);
@@ -248,7 +224,7 @@ static int refresh(struct session *session, const char *path, struct holdfast_re
         poll(NULL, 0, REFRESH_MS);
     }
     cJSON_Delete(answer);
-    return client_fail_recent(session, result);
+    return client_fail(session, result);
 }
 
 int client_top(struct session *session, int argc, char **argv)
@@ -266,9 +242,9 @@ int client_top(struct session *session, int argc, char **argv)
     snprintf(start, sizeof start, "/cluster/stats/%s?timeout=%" PRIu64 "ms%s",
              flags->slow ? "slow" : "clients", timeout_ms / 2 + 1, argc > 0 ? "&client=" : "");
     client_path(path, start, argc > 0 ? argv[0] : "", "");
-    struct holdfast_result *result = fetch(session, path);
+    struct holdfast_result *result = holdfast_document(session->db, path, &session->call);
     if (result->error != HOLDFAST_OK)
-        return client_fail_recent(session, result);
+        return client_fail(session, result);
     if (!flags->slow && !flags->json && !session->in_shell && isatty(STDOUT_FILENO))
         return refresh(session, path, result);
     cJSON *answer = cJSON_ParseWithLength(result->json.data, result->json.size);

@@ -289,8 +289,7 @@ static bool cluster_can_undo(const struct push *push)
     revert.dry_run = true;
     struct holdfast_result *preview =
         holdfast_revert(push->session->db, &revert, &push->session->call);
-    bool is_refused =
-        strcmp(preview->code, "not_finalized") == 0 || strcmp(preview->code, "bad_request") == 0;
+    bool is_refused = strcmp(preview->code, "not_finalized") == 0;
     holdfast_result_free(preview);
     return !is_refused;
 }

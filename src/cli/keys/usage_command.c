@@ -139,7 +139,7 @@ static int show_with_quotas(struct session *session, struct holdfast_result *res
     struct holdfast_result *listed = read_document(session, "/quotas?");
     if (listed->error != HOLDFAST_OK) {
         holdfast_result_free(result);
-        return client_fail_recent(session, listed);
+        return client_fail(session, listed);
     }
     cJSON *usage = cJSON_ParseWithLength(result->json.data, result->json.size);
     cJSON *quotas = cJSON_ParseWithLength(listed->json.data, listed->json.size);
@@ -168,7 +168,7 @@ static int show_by_depth(struct session *session, const struct holdfast_range *r
     free(path);
     free(start);
     return result->error == HOLDFAST_OK ? show_with_quotas(session, result)
-                                        : client_fail_recent(session, result);
+                                        : client_fail(session, result);
 }
 
 int client_usage(struct session *session, int argc, char **argv)

@@ -201,25 +201,6 @@ int client_fail_with(struct session *session, struct holdfast_result *result, co
     return (int)status;
 }
 
-/* Release 0.2.0 has no code for a parameter or a member that it does not know, only these words. */
-bool client_is_too_old(const struct holdfast_result *result)
-{
-    struct slice message = slice_text(result->message);
-    if (strcmp(result->code, "bad_request") != 0)
-        return strcmp(result->code, "no_route") == 0;
-    return slice_has_prefix(message, slice_text("unknown parameter ")) ||
-           slice_has_prefix(message, slice_text("unknown member "));
-}
-
-int client_fail_recent(struct session *session, struct holdfast_result *result)
-{
-    if (!client_is_too_old(result))
-        return client_fail(session, result);
-    client_fail_with(session, result,
-                     "the nodes that answer are too old; upgrade them to 0.3.0 or later");
-    return COMMAND_NO_CLUSTER;
-}
-
 void client_update_prompt(struct session *session, const struct holdfast_result *result)
 {
     const char *url = result->leader[0] != '\0' ? result->leader : result->node;

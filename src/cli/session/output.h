@@ -29,10 +29,6 @@ enum command_status client_status_of(const struct holdfast_result *result);
 int client_fail(struct session *session, struct holdfast_result *result);
 /* Like client_fail, but prints `hint` instead of the usual advice for the error. */
 int client_fail_with(struct session *session, struct holdfast_result *result, const char *hint);
-/* Returns true if the node does not know the request's route, or a parameter or member of it. */
-bool client_is_too_old(const struct holdfast_result *result);
-/* Like client_fail, for a request that nodes of 0.2.0 do not know. */
-int client_fail_recent(struct session *session, struct holdfast_result *result);
 /* Sets the address that the shell's prompt shows.  This is the leader's address if `result` names a
  * leader, and otherwise the address of the node that answered. */
 void client_update_prompt(struct session *session, const struct holdfast_result *result);
