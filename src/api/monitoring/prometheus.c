@@ -4,13 +4,13 @@
  *
  * Every series exists from the first scrape, even while it is 0, so that rates and alerts notice
  * the first event.  The exception is the series for rarely used methods of etcd's API, which appear
- * only after the method's first call.  Values that only the leader knows are 0 or NaN on other
- * nodes. */
+ * only after the method's first call.  A value that this node does not know is NaN. */
 #include <api/call.h>
 #include <api/etcd/etcd_api.h>
 #include <api/http_worker.h>
 #include <api/monitoring/client_accounts.h>
 #include <api/monitoring/handlers.h>
+#include <api/monitoring/member_lag.h>
 #include <api/monitoring/metrics.h>
 #include <api/monitoring/node_info.h>
 #include <api/respond.h>
@@ -224,17 +224,6 @@ static void put_limits(FILE *out)
     }
 }
 
-/* Returns how many of the leader's log entries the member has not acknowledged.  Returns 0 if this
- * node is not the leader. */
-static uint64_t member_lag(const struct collected *collected, raft_id id)
-{
-    const struct leader_view *info = &collected->view;
-    for (uint32_t i = 0; collected->has_progress && i < info->n; i++)
-        if (info->members[i].id == id && info->last > info->members[i].match)
-            return info->last - info->members[i].match;
-    return 0;
-}
-
 static void put_members(FILE *out, const struct collected *collected)
 {
     const struct node_cluster *cluster = &collected->cluster;
@@ -258,22 +247,24 @@ static void put_by_member(FILE *out, const struct node_cluster *cluster, const d
     for (uint32_t i = 0; i < cluster->n; i++) {
         fprintf(out, "%s{member=\"", name);
         put_label(out, info_member_label(&cluster->at[i]));
-        fprintf(out, "\"} %.9g\n", values[i]);
+        fprintf(out, isnan(values[i]) ? "\"} NaN\n" : "\"} %.9g\n", values[i]);
     }
 }
 
 static void put_member_health(FILE *out, const struct collected *collected)
 {
     const struct node_cluster *cluster = &collected->cluster;
+    const struct leader_view *view = collected->has_progress ? &collected->view : NULL;
     double silence[MEMBERS_MAX], can_lead[MEMBERS_MAX], lag[MEMBERS_MAX], round_trip[MEMBERS_MAX],
         ahead[MEMBERS_MAX];
     for (uint32_t i = 0; i < cluster->n; i++) {
         const struct node_member *member = &cluster->at[i];
         silence[i] = member->silence_ms == UINT64_MAX ? HUGE_VAL : (double)member->silence_ms / 1e3;
         can_lead[i] = member->can_lead;
-        lag[i] = member->witness ? 0 : (double)member_lag(collected, member->id);
-        round_trip[i] = member->round_trip_us / 1e6;
-        ahead[i] = (double)member->clock_ahead_ms / 1e3;
+        uint64_t behind = member->witness ? 0 : member_lag(view, member->id);
+        lag[i] = behind == UINT64_MAX ? NAN : (double)behind;
+        round_trip[i] = member->is_measured ? member->round_trip_us / 1e6 : NAN;
+        ahead[i] = member->is_measured ? (double)member->clock_ahead_ms / 1e3 : NAN;
     }
     put_by_member(out, cluster, silence, "holdfast_member_silence_seconds",
                   "Time since this node heard from the member, or +Inf if it never has.");
@@ -281,13 +272,14 @@ static void put_member_health(FILE *out, const struct collected *collected)
                   "1 if the member is healthy enough to lead now, and is neither a learner nor a "
                   "witness.");
     put_by_member(out, cluster, lag, "holdfast_member_lag_entries",
-                  "Log entries that the member has not confirmed; measured only on the leader.");
+                  "Log entries that the member has not confirmed; NaN if it is down, and except on "
+                  "the leader.");
     put_by_member(out, cluster, round_trip, "holdfast_member_round_trip_seconds",
-                  "Shortest of the last five round trips to the member, or 0 if it does not "
+                  "Shortest of the last five round trips to the member, or NaN if it does not "
                   "answer.");
     put_by_member(out, cluster, ahead, "holdfast_member_clock_ahead_seconds",
                   "How far the member's clock is at least ahead of this node's; negative if "
-                  "behind.");
+                  "behind, and NaN if it does not answer.");
     begin(out, "holdfast_member_degraded", "gauge",
           "1 if the member is degraded, by cause: disk, network or clock.");
     for (const struct node_member *member = cluster->at; member < cluster->at + cluster->n;

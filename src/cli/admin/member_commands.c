@@ -78,6 +78,13 @@ int client_show_members(struct session *session, struct holdfast_result *result,
                 result->node);
         fill_health(session, result->node, tree_get(json, "members"));
     }
+    cJSON *member;
+    cJSON_ArrayForEach(member, tree_get(json, "members"))
+    {
+        bool is_witness = strcmp(tree_text_or_empty(member, "role"), "witness") == 0;
+        if (!is_witness && cJSON_IsNull(tree_get(member, "lag")))
+            tree_set_text(member, "lag", "unknown");
+    }
     print(json);
     cJSON_Delete(json);
     return client_show(session, result, NULL);

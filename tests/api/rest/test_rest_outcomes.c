@@ -344,10 +344,9 @@ TEST(cluster_info_comes_from_the_leader)
     info.last = 50;
     info.n = 3;
     for (uint32_t i = 0; i < 3; i++)
-        info.members[i] = (struct info_member){ .id = 0x1000 + i + 1,
-                                                .match = 50 - 20 * (i / 2),
-                                                .silence_ms = i == 2 ? UINT64_MAX : i,
-                                                .voter = i != 2 };
+        info.members[i] = (struct info_member){
+            .id = 0x1000 + i + 1, .match = 50 - 20 * (i / 2), .silence_ms = i, .voter = i != 2
+        };
     node->info = &info;
     const struct rest_response *response = rest_get(&rest, "/cluster/info");
     rest_expect(response, 200);
@@ -361,9 +360,31 @@ TEST(cluster_info_comes_from_the_leader)
     ck_assert_double_eq(member_of(response, 1, "lag")->valuedouble, 0);
     ck_assert_double_eq(member_of(response, 2, "lag")->valuedouble, 20);
     ck_assert_double_eq(member_of(response, 2, "match_index")->valuedouble, 30);
-    ck_assert(cJSON_IsNull(member_of(response, 2, "last_contact_ms")));
+    ck_assert_double_eq(member_of(response, 2, "last_contact_ms")->valuedouble, 2);
     ck_assert(cJSON_IsTrue(member_of(response, 0, "self")) &&
               cJSON_IsFalse(member_of(response, 1, "self")));
+}
+
+TEST(the_lag_of_a_silent_member_is_unknown)
+{
+    static struct leader_view info = {
+        .last = 50,
+        .n = 3,
+        .members = { { .id = 0x1001, .match = 40, .silence_ms = 900, .health = HEALTH_DOWN },
+                     { .id = 0x1002, .silence_ms = UINT64_MAX },
+                     { .id = 0x1003, .silence_ms = UINT64_MAX } },
+    };
+    node->info = &info;
+    node->members[1].silence_ms = 700;
+    node->members[2].silence_ms = UINT64_MAX;
+    const struct rest_response *response = rest_get(&rest, "/cluster/info");
+    for (int i = 0; i < 3; i++)
+        ck_assert(cJSON_IsNull(member_of(response, i, "lag")));
+    ck_assert_double_eq(member_of(response, 0, "match_index")->valuedouble, 40);
+    ck_assert(cJSON_IsNull(member_of(response, 1, "match_index")));
+    ck_assert_double_eq(member_of(response, 0, "last_contact_ms")->valuedouble, 900);
+    ck_assert_double_eq(member_of(response, 1, "last_contact_ms")->valuedouble, 700);
+    ck_assert(cJSON_IsNull(member_of(response, 2, "last_contact_ms")));
 }
 
 TEST(cluster_info_without_a_leader_reports_the_local_view)

@@ -5,6 +5,7 @@
  * does not reply within a second, they answer with what this node knows, and "from_leader" is
  * false. */
 #include <api/call.h>
+#include <api/monitoring/member_lag.h>
 #include <api/monitoring/node_info.h>
 #include <api/respond.h>
 #include <api/rest/admin/handlers.h>
@@ -29,14 +30,6 @@ static const struct leader_view *leader_reply(const struct call *call)
     return call->op.err == OK ? call->op.info.view : NULL;
 }
 
-static const struct info_member *progress_of(const struct leader_view *info, raft_id id)
-{
-    for (uint32_t i = 0; info != NULL && i < info->n; i++)
-        if (info->members[i].id == id)
-            return &info->members[i];
-    return NULL;
-}
-
 static const char *role_of(const struct node_member *member, bool voter, raft_id leader)
 {
     if (member->id == leader)
@@ -49,13 +42,13 @@ static const char *role_of(const struct node_member *member, bool voter, raft_id
 static void write_progress(struct json *out, const struct leader_view *info,
                            const struct node_member *member)
 {
-    const struct info_member *progress = progress_of(info, member->id);
-    bool lags = progress != NULL && info->last > progress->match;
+    const struct info_member *progress = member_progress(info, member->id);
+    uint64_t lag = member_lag(info, member->id);
+    /* The leader counts only from its election, so it has no time for its dead predecessor. */
+    uint64_t silence_ms = member_has_answered(progress) ? progress->silence_ms : member->silence_ms;
     info_write_text_or_null(out, "health", progress != NULL ? health_name(progress->health) : "");
-    json_u64_or_null(out, "lag", progress != NULL && !member->witness,
-                     lags ? info->last - progress->match : 0);
-    json_u64_or_null(out, "last_contact_ms", progress != NULL && progress->silence_ms != UINT64_MAX,
-                     progress != NULL ? progress->silence_ms : 0);
+    json_u64_or_null(out, "lag", lag != UINT64_MAX && !member->witness, lag);
+    json_u64_or_null(out, "last_contact_ms", silence_ms != UINT64_MAX, silence_ms);
 }
 
 /* ---- /cluster/info */
@@ -83,7 +76,7 @@ static void write_measurements(struct json *out, const struct node_member *membe
 static void write_info_member(struct json *out, const struct node_member *member,
                               const struct node_status *status, const struct leader_view *info)
 {
-    const struct info_member *progress = progress_of(info, member->id);
+    const struct info_member *progress = member_progress(info, member->id);
     bool voter = progress != NULL ? progress->voter : member->voter;
 
     json_open(out, NULL, '{');
@@ -92,7 +85,8 @@ static void write_info_member(struct json *out, const struct node_member *member
     json_text(out, "raft_addr", member->raft_addr);
     info_write_text_or_null(out, "http_addr", member->http_addr);
     json_text(out, "role", role_of(member, voter, status->leader));
-    json_u64_or_null(out, "match_index", progress != NULL, progress != NULL ? progress->match : 0);
+    json_u64_or_null(out, "match_index", member_has_answered(progress),
+                     progress != NULL ? progress->match : 0);
     write_progress(out, info, member);
     json_bool(out, "leaving", member->leaving);
     json_bool(out, "can_lead", member->can_lead);
