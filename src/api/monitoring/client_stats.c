@@ -119,7 +119,8 @@ void client_stats_write_clients(struct json *out, const struct call *call)
     n = merge_namesakes(clients, n);
     qsort(clients, n, sizeof *clients, compare_busiest_first);
     begin_reply(out, call);
-    json_u64(out, "seconds", ACCOUNT_SECONDS);
+    uint64_t uptime_ms = call_now_ms(call) - api->started_ms;
+    json_u64(out, "seconds", min_u64(uptime_ms / 1000 + 1, ACCOUNT_SECONDS));
     json_open(out, "clients", '[');
     for (size_t i = 0; i < n; i++)
         write_client(out, &clients[i]);

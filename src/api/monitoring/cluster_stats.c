@@ -211,6 +211,7 @@ static void write_busiest(struct json *out, cJSON *answer, const char *name)
             tree_number(client, "time_us", 0) > tree_number(busiest, "time_us", 0))
             busiest = client;
     }
+    json_u64(out, "seconds", tree_number(answer, "seconds", 0));
     json_u64(out, "time_us", time_us);
     if (busiest == NULL)
         return;

@@ -53,6 +53,19 @@ static int print_missing(FILE *out, const char *before, const cJSON *answer)
     return n;
 }
 
+/* A node keeps its accounts in memory, so a restart empties them. */
+static void print_started(FILE *out, const char *before, const cJSON *answer)
+{
+    const cJSON *member;
+    cJSON_ArrayForEach(member, tree_get(answer, "members"))
+    {
+        uint64_t seconds = tree_number(member, "seconds", UINT64_MAX);
+        if (seconds < tree_number(answer, "seconds", 0))
+            fprintf(out, "%s%s started %" PRIu64 "s ago; its earlier requests are not counted\n",
+                    before, TEXT(member, "name"), seconds);
+    }
+}
+
 /* ---- Clients */
 
 static void add_client(struct table *table, const cJSON *client)
@@ -193,6 +206,7 @@ static void show(const cJSON *answer, uint64_t at_ms, const struct holdfast_resu
     if (latest->error != HOLDFAST_OK)
         fprintf(out, "OUT OF DATE: %s\n", PRINTABLE(latest->message));
     print_missing(out, "", answer);
+    print_started(out, "", answer);
     fputc('\n', out);
     print_clients(out, answer);
     require_memory(fclose(out) == 0);
@@ -255,6 +269,7 @@ int client_top(struct session *session, int argc, char **argv)
     else
         print_clients(stdout, answer);
     fflush(stdout);
+    print_started(stderr, "holdfast: ", answer);
     int n_missing = print_missing(stderr, "holdfast: ", answer);
     cJSON_Delete(answer);
     holdfast_result_free(result);
