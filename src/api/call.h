@@ -200,10 +200,13 @@ struct call {
     bool is_over_limit; /* True if a rate limit has refused the request. */
     /* The limit that has refused the request, or a message of its stream.  Empty if none has. */
     struct limit_name limit;
+    /* The status with which REST would report the call's failure, if the response does not show it:
+     * etcd's API has other statuses, and a stream fails after its 200.  0 once it is counted. */
+    int rest_status;
     bool has_wrong_credential;
     /* What the call has cost since it was last entered into its client's account. */
     struct uncharged {
-        uint64_t work, bytes_in, writes;
+        uint64_t work, bytes_in;
     } uncharged;
     uint64_t streamed_size; /* The size of a response that is sent piece by piece, if known. */
     /* A copy of the client's address, for its account and the logs.  It is made when the response

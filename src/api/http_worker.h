@@ -33,6 +33,12 @@ struct route;
 /* The kinds of request for which the metrics keep separate latency histograms. */
 enum route_class { CLASS_READ, CLASS_WRITE, CLASS_LIST, CLASS_BATCH, CLASS_OTHER, ROUTE_CLASSES };
 
+/* The requests of one class, by their verdicts (call_verdict.h). */
+struct class_counts {
+    struct histogram latency; /* Includes the requests that have failed. */
+    uint64_t failed;
+};
+
 enum { ROUTES_MAX = 80, STATUS_SLOTS = 24 };
 
 /* A worker counts its responses in an array of struct route_counts.  Each REST route has one row,
@@ -122,6 +128,7 @@ struct worker {
      * calls of the worker share it, so do not keep its content across callbacks. */
     struct kv_op *ops;
     struct route_counts counts[ROUTES_MAX + 1];
+    struct class_counts classes[ROUTE_CLASSES];
     struct histogram latency[ROUTE_CLASSES];
     uint64_t failed[ROUTE_CLASSES];
     struct method_counts methods[METHODS_MAX];

@@ -54,7 +54,7 @@ static const struct method methods[] = {
     METHOD(LEASE "Revoke", "/lease/revoke", lease, lease_revoke, WRITE, KEYS),
     METHOD(LEASE "KeepAlive", "/lease/keepalive", lease, lease_keepalive, WRITE, IDENTITY),
     METHOD(LEASE "TimeToLive", "/lease/timetolive", lease, lease_ttl, READ, IDENTITY),
-    METHOD(LEASE "Leases", "/lease/leases", empty, lease_list, READ, KEYS),
+    METHOD(LEASE "Leases", "/lease/leases", empty, lease_list, OTHER, KEYS),
 
     METHOD(MEMBER "List", "/cluster/member/list", member_list_request, member_list, OTHER,
            DISCOVERY),

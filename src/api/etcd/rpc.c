@@ -92,6 +92,10 @@ Etcd__Header rpc_header(struct call *call, uint64_t revision)
 void rpc_count_end(struct call *call, enum grpc_code code)
 {
     struct method_counts *counts = call->rpc->counts;
+    /* etcd uses these two codes for answers about the data, such as "election: not leader". */
+    bool is_about_data = code == GRPC_UNKNOWN || code == GRPC_FAILED_PRECONDITION;
+    if (call->rest_status == 0 && code != GRPC_OK && code != GRPC_CANCELLED)
+        call->rest_status = is_about_data ? 409 : error_http_status((struct rpc_error){ code, "" });
     if (counts == NULL)
         return;
     counts->handled[code]++;
@@ -220,6 +224,8 @@ static void fail_with(struct call *call, const struct failure *failure)
 {
     enum err err = failure->outcome == OUTCOME_NOT_APPLIED ? failure->problem->err : ERR_TIMEOUT;
     struct rpc_error error = rpc_error_of(call, err, failure->problem->message);
+    call->rest_status = err_http_status(err);
+    call->worker->errors[min_u64(err, ERR_INTERNAL)]++;
     if (err == ERR_UNAUTHENTICATED)
         error = rpc_identity_error(call);
     /* An ERR_FORBIDDEN that did not come from call->op came from the cross-origin check

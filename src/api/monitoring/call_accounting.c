@@ -6,6 +6,7 @@
 #include <api/monitoring/call_accounting.h>
 
 #include <admission/admission.h>
+#include <api/monitoring/call_verdict.h>
 #include <api/monitoring/client_accounts.h>
 #include <api/parameters.h>
 #include <auth/auth.h>
@@ -13,6 +14,7 @@
 #include <base/blob.h>
 #include <base/budget.h>
 #include <base/err.h>
+#include <base/histogram.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/slice.h>
@@ -98,12 +100,11 @@ struct charged {
 /* Adds `counts` to the account of the call's identity, or else of its address.  A request that a
  * limit has refused never reaches the node.  It belongs to an identity if the same secret was
  * verified before, and the account then has the name. */
-static struct charged charge(struct call *call, const struct client_counts *counts, uint64_t now_us)
+static struct charged charge(struct call *call, const struct client_counts *counts,
+                             const struct limit_name *limit, uint64_t now_us)
 {
     struct api *api = call->worker->api;
     struct admission *admission = api->config.admission;
-    bool is_named = counts->refused > 0 && call->limit.text[0] != '\0';
-    const struct limit_name *limit = is_named ? &call->limit : NULL;
     const char *name = verified_name(call);
     struct charged charged = { call->client_key, UINT64_MAX };
     /* A stream may have begun before its token was verified. */
@@ -129,7 +130,6 @@ static struct charged charge(struct call *call, const struct client_counts *coun
 static struct client_counts take_counts(struct call *call, uint64_t time_us, uint64_t sent)
 {
     struct client_counts counts = {
-        .writes = call->uncharged.writes,
         .bytes_in = call->uncharged.bytes_in,
         .bytes_out = sent,
         .time_us = time_us + call->uncharged.work / WORK_PER_US +
@@ -305,39 +305,54 @@ static void keep_slow(const struct call *call, uint64_t key, const struct client
 
 /* ---- Requests */
 
+/* Enters the verdict, and `counts`, into the worker's counters and the client's account. */
+static struct charged count_ending(struct call *call, const struct call_verdict *verdict,
+                                   struct client_counts *counts, uint64_t now_us)
+{
+    struct charged charged = { .slow_from_us = UINT64_MAX };
+    call->worker->classes[verdict->class].failed += verdict->ending >= ENDING_FAILED;
+    counts->refused = verdict->ending >= ENDING_DENIED;
+    if (call->has_client)
+        charged = charge(call, counts, verdict->refused_by, now_us);
+    if (call->has_client && verdict->ending == ENDING_LIMITED)
+        log_refused(call, charged.key, counts, now_us);
+    /* So that accounting_end does not count them again. */
+    call->limit.text[0] = '\0';
+    call->rest_status = 0;
+    return charged;
+}
+
 void accounting_response(struct call *call, int status, uint64_t size, uint64_t now_us)
 {
     uint64_t took_us = now_us - call->started_us, slow_ms = call->worker->api->slow_ms;
-    struct charged charged = { .slow_from_us = UINT64_MAX };
+    const struct call_verdict verdict = call_verdict_of(call, status);
+    if (verdict.ending == ENDING_REDIRECTED)
+        return;
+    histogram_add(&call->worker->classes[verdict.class].latency, took_us);
     http_request_peer(call->http, call->address);
     call->uncharged.bytes_in +=
         http_request_target(call->http).size + http_request_body(call->http).size;
     struct client_counts counts = take_counts(call, ACCOUNT_REQUEST_US, size);
     counts.requests = 1;
-    counts.writes = call->is_write;
-    /* A request that its client has cancelled ends with 429 too. */
-    counts.refused = call->limit.text[0] != '\0' ? status >= 400 : status == 429 && !call->hung_up;
-    if (call->has_client)
-        charged = charge(call, &counts, now_us);
+    counts.writes = verdict.ending == ENDING_SERVED &&
+                    (verdict.class == CLASS_WRITE || verdict.class == CLASS_BATCH);
+    struct charged charged = count_ending(call, &verdict, &counts, now_us);
+    /* While a member hangs, each poll of the monitoring waits for it.  Those polls would displace
+     * the requests that the operator is looking for. */
+    if (verdict.is_monitoring)
+        return;
     if (took_us >= charged.slow_from_us)
         keep_slow(call, charged.key, &counts, status, took_us);
     if (slow_ms > 0 && took_us >= slow_ms * 1000)
         log_slow(call, charged.key, &counts, status, took_us);
-    if (counts.refused > 0 && call->has_client)
-        log_refused(call, charged.key, &counts, now_us);
-    call->limit.text[0] = '\0'; /* So that accounting_end does not count it again. */
 }
 
 /* ---- Ops and streams */
 
 static void charge_without_response(struct call *call, struct client_counts counts)
 {
-    if (!call->has_client)
-        return;
-    uint64_t now_us = call_now_us(call);
-    struct charged charged = charge(call, &counts, now_us);
-    if (counts.refused > 0)
-        log_refused(call, charged.key, &counts, now_us);
+    if (call->has_client)
+        charge(call, &counts, NULL, call_now_us(call));
 }
 
 /* Names the limit if the store has refused call->op.  A quota's error names its prefix, but those
@@ -372,10 +387,11 @@ void accounting_op(struct call *call)
     op->work = 0;
     if (call->http != NULL)
         return;
+    if (op->type == OP_WATCH)
+        call->rest_status = op->err == ERR_FORBIDDEN ? err_http_status(op->err) : 0;
     /* No response will count this op, which belongs to a stream or runs in the background.  A small
      * cost can wait for the next op. */
-    call->uncharged.writes += op->type == OP_WRITE && call->is_write ? 1 : 0;
-    if (call->uncharged.writes > 0 || call->uncharged.work >= WORK_SLICE / 16)
+    if (call->uncharged.work >= WORK_SLICE / 16)
         charge_without_response(call, take_counts(call, 0, 0));
 }
 
@@ -393,9 +409,10 @@ void accounting_message(struct call *call)
 
 void accounting_end(struct call *call)
 {
-    if (call->limit.text[0] == '\0')
+    /* Background work has no route.  The request that has started it has its own verdict. */
+    if (call->route == NULL || (call->limit.text[0] == '\0' && call->rest_status == 0))
         return;
+    const struct call_verdict verdict = call_verdict_of(call, err_http_status(ERR_OVERLOADED));
     struct client_counts counts = take_counts(call, 0, 0);
-    counts.refused = 1;
-    charge_without_response(call, counts);
+    count_ending(call, &verdict, &counts, call_now_us(call));
 }

@@ -1,5 +1,6 @@
-/* call_accounting.h - enters calls into their clients' accounts (client_accounts.h), and logs those
- * that were slow or were refused by a limit.  Call the functions for a call on its own thread. */
+/* call_accounting.h - enters calls into the counters and into their clients' accounts
+ * (client_accounts.h), and logs those that were slow or were refused by a limit.  Call the
+ * functions for a call on its own thread. */
 #ifndef API_MONITORING_CALL_ACCOUNTING_H
 #define API_MONITORING_CALL_ACCOUNTING_H
 
@@ -18,7 +19,7 @@ void accounting_op(struct call *call);
 void accounting_response(struct call *call, int status, uint64_t size, uint64_t now_us);
 /* Counts a further message from the client of a stream. */
 void accounting_message(struct call *call);
-/* Counts a refusal if a limit has ended a stream, or one of its watches. */
+/* Counts the failure, if any, that has ended a stream or one of its watches. */
 void accounting_end(struct call *call);
 /* Counts bytes of a stream whose response has begun. */
 void accounting_sent(struct call *call, uint64_t bytes);

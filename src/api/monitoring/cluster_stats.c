@@ -12,7 +12,6 @@
 #include <api/parameters.h>
 #include <api/respond.h>
 #include <auth/auth.h>
-#include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/encoding/json.h>
 #include <base/encoding/json_tree.h>
@@ -119,28 +118,13 @@ static int compare_descending(const void *a, const void *b, const char *name)
 
 /* ---- GET /cluster/stats */
 
-/* A redirected request is counted where it is served. */
-static uint64_t count_redirects(const struct api *api, const struct collected *collected,
-                                enum route_class class)
+static void write_classes(struct json *out, const char *name, const struct class_counts *a,
+                          const struct class_counts *b)
 {
-    uint64_t n = 0;
-    for (size_t slot = 0; slot < STATUS_SLOTS; slot++)
-        for (size_t i = 0; reply_statuses[slot] == 307 && i < api->n_routes; i++)
-            n += api->routes[i].class == class ? collected->counts[i].by_status[slot] : 0;
-    return n;
-}
-
-static void write_classes(struct json *out, const char *name, const struct call *call,
-                          enum route_class a, enum route_class b)
-{
-    const struct collected *collected = call->ctx;
-    const struct api *api = call->worker->api;
-    uint64_t answered = collected->latency[a].count + collected->latency[b].count;
-    uint64_t redirected = count_redirects(api, collected, a) + count_redirects(api, collected, b);
     json_open(out, name, '{');
-    json_u64(out, "count", saturating_sub(answered, redirected));
-    json_u64(out, "failed", collected->failed[a] + collected->failed[b]);
-    json_u64(out, "time_us", collected->latency[a].total + collected->latency[b].total);
+    json_u64(out, "count", a->latency.count + b->latency.count);
+    json_u64(out, "failed", a->failed + b->failed);
+    json_u64(out, "time_us", a->latency.total + b->latency.total);
     json_close(out, '}');
 }
 
@@ -169,14 +153,15 @@ static void reply_counters(struct call *call, const struct member_answers *answe
 static void on_own_counters(struct call *call)
 {
     const struct api *api = call->worker->api;
+    const struct class_counts *classes = ((const struct collected *)call->ctx)->classes;
     struct member_question question = { "/raft/stats/counters", COUNTERS_TIMEOUT_MS,
                                         COUNTERS_REUSE_MS };
     struct json own;
     json_init_object(&own);
     json_id(&own, "node", api->identity.id);
     json_u64(&own, "uptime_ms", call_now_ms(call) - api->started_ms);
-    write_classes(&own, "reads", call, CLASS_READ, CLASS_LIST);
-    write_classes(&own, "writes", call, CLASS_WRITE, CLASS_BATCH);
+    write_classes(&own, "reads", &classes[CLASS_READ], &classes[CLASS_LIST]);
+    write_classes(&own, "writes", &classes[CLASS_WRITE], &classes[CLASS_BATCH]);
     if (call->from_node)
         client_stats_reply(call, &own);
     else

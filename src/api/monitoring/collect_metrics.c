@@ -51,8 +51,8 @@ static void add_worker(struct collected *collected, const struct worker *worker)
         for (size_t slot = 0; slot < STATUS_SLOTS; slot++)
             collected->counts[i].by_status[slot] += worker->counts[i].by_status[slot];
     for (size_t i = 0; i < ROUTE_CLASSES; i++) {
-        histogram_merge(&collected->latency[i], &worker->latency[i]);
-        collected->failed[i] += worker->failed[i];
+        histogram_merge(&collected->classes[i].latency, &worker->classes[i].latency);
+        collected->classes[i].failed += worker->classes[i].failed;
     }
     for (size_t i = 0; i < METHODS_MAX; i++)
         add_method(&collected->methods[i], &worker->methods[i]);

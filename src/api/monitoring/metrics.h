@@ -10,7 +10,6 @@
 #include <api/call.h>
 #include <api/http_worker.h>
 #include <base/err.h>
-#include <base/histogram.h>
 #include <http/http.h>
 #include <node/node.h>
 #include <peer/peer.h>
@@ -35,8 +34,7 @@ struct collected {
     bool may_operate;
     uint64_t open, http_cpu_us;
     struct route_counts counts[ROUTES_MAX + 1];
-    struct histogram latency[ROUTE_CLASSES];
-    uint64_t failed[ROUTE_CLASSES];
+    struct class_counts classes[ROUTE_CLASSES];
     struct method_counts methods[METHODS_MAX];
     struct http_stats http;
     uint64_t errors[ERR_COUNT], rate_limited, certificate_expiry_s, log_lines_dropped;

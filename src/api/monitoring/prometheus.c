@@ -144,11 +144,12 @@ static void put_requests(FILE *out, const struct api *api, const struct collecte
                 err_name((enum err)err), collected->errors[err]);
     begin(out, "holdfast_http_request_seconds", "histogram",
           "Time from a whole request to its response, by kind: read, write, list, batch "
-          "or other.");
+          "or other. A batch that only reads is a read, and a renewal or a watch is other.");
     for (size_t i = 0; i < ROUTE_CLASSES; i++) {
         char label[32];
         snprintf(label, sizeof label, "kind=\"%s\",", route_class_names[i]);
-        put_histogram(out, "holdfast_http_request_seconds", label, UNIT_US, &collected->latency[i]);
+        put_histogram(out, "holdfast_http_request_seconds", label, UNIT_US,
+                      &collected->classes[i].latency);
     }
 }
 
@@ -409,7 +410,8 @@ static void put_identities(FILE *out, const struct call *call)
                     "Time that this node has worked for an identity.");
     put_by_identity(out, rows, n, offsetof(struct client_counts, refused), UNIT_ONE,
                     "holdfast_client_refused_total",
-                    "Requests of an identity that a limit has refused.");
+                    "Requests of an identity that were refused by a limit, or for lack of a "
+                    "credential or a permission.");
     free(rows);
 }
 

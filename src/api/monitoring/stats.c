@@ -83,7 +83,7 @@ static void write_requests(struct json *out, const struct api *api,
     json_u64(out, "answered", total);
     json_open(out, "failed", '{');
     for (size_t i = 0; i < ROUTE_CLASSES; i++)
-        json_u64(out, route_class_names[i], collected->failed[i]);
+        json_u64(out, route_class_names[i], collected->classes[i].failed);
     json_close(out, '}');
     json_close(out, '}');
 }
@@ -92,7 +92,7 @@ static void write_latency(struct json *out, const struct collected *collected)
 {
     json_open(out, "latency_us", '{');
     for (size_t i = 0; i < ROUTE_CLASSES; i++)
-        write_histogram(out, route_class_names[i], &collected->latency[i]);
+        write_histogram(out, route_class_names[i], &collected->classes[i].latency);
     json_close(out, '}');
 }
 

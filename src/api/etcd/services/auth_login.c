@@ -33,8 +33,6 @@
 
 #include <stdio.h>
 
-#define FAILED ETCD_ERROR(INVALID_ARGUMENT, "authentication failed, invalid user ID or password")
-
 /* The size limit for a login request.  It is enough for the longest valid name and password, so a
  * larger request could not succeed anyway. */
 enum { LOGIN_REQUEST_MAX = 2 * PASSWORD_SIZE_MAX };
@@ -53,6 +51,13 @@ struct login {
     char *token;
 };
 
+static void deny_login(struct call *call)
+{
+    call->rest_status = err_http_status(ERR_UNAUTHENTICATED);
+    rpc_fail(call,
+             ETCD_ERROR(INVALID_ARGUMENT, "authentication failed, invalid user ID or password"));
+}
+
 static void on_token_verified(struct call *call)
 {
     const struct login *login = call->rpc->state;
@@ -63,7 +68,10 @@ static void on_token_verified(struct call *call)
         return;
     }
     call->op.credential.kind = CREDENTIAL_NONE;
-    rpc_fail(call, call->op.err == ERR_UNAUTHENTICATED ? FAILED : error_of(call->op.err, NULL));
+    if (call->op.err == ERR_UNAUTHENTICATED)
+        deny_login(call);
+    else
+        rpc_fail(call, error_of(call->op.err, NULL));
 }
 
 /* Asks the node to verify the new login token before the client gets it.  While the password was
@@ -156,7 +164,7 @@ static void on_user_found(struct call *call)
     else if (is_token || is_root(call))
         verify_token(call, request->password);
     else if (has_failed_before(call))
-        rpc_fail(call, FAILED);
+        deny_login(call);
     else if (!may_log_in(call))
         refuse_guess(call);
     else
@@ -186,7 +194,7 @@ void etcd_login(struct call *call)
     struct error_text why;
     if (admission == NULL ||
         protobuf_c_message_get_packed_size(&request->base) > LOGIN_REQUEST_MAX) {
-        rpc_fail(call, FAILED);
+        deny_login(call);
         return;
     }
     if (auth_name_storable(slice_text(request->name)))
