@@ -74,8 +74,7 @@ EXTRA_DIST += NEWS mkdocs.yml scripts/manual scripts/site
 EXTRA_DIST += clients/python/README.md clients/python/pyproject.toml \
 	clients/python/holdfast/py.typed $(wildcard $(srcdir)/clients/python/holdfast/*.py)
 EXTRA_DIST += clients/javascript/README.md clients/javascript/package.json clients/javascript/tsconfig.json \
-	clients/javascript/index.d.ts clients/javascript/make_commonjs.js \
-	$(wildcard $(srcdir)/clients/javascript/src/*.[jt]s)
+	clients/javascript/index.d.ts $(wildcard $(srcdir)/clients/javascript/src/*.[jt]s)
 
 EXTRA_DIST += autogen.sh .clang-format .clang-tidy .ci/run scripts/bench scripts/check scripts/demo scripts/fuzz scripts/upgrade-from \
 	scripts/arm64.sh scripts/conformance.sh scripts/lib.sh scripts/packages scripts/packages.sh \

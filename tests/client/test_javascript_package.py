@@ -57,6 +57,7 @@ class Package(unittest.TestCase):
             offline = {
                 **os.environ,
                 "npm_config_offline": "true",
+                "npm_config_ignore_scripts": "true",
                 "npm_config_audit": "false",
                 "npm_config_update_notifier": "false",
                 "npm_config_cache": str(folder / "cache"),
@@ -70,7 +71,12 @@ class Package(unittest.TestCase):
 
             (folder / "readme.ts").write_text(program + mistakes, "utf-8")
             (folder / "required.cts").write_text(
-                'import { Client } from "holdfast"; void new Client().get("a");', "utf-8"
+                """import holdfast = require("holdfast");
+                import { Client } from "holdfast";
+                void new holdfast.Client().get("a");
+                // @ts-expect-error A value is not a number.
+                void new Client().put("a", 5);""",
+                "utf-8",
             )
             run(
                 tsc,
@@ -95,13 +101,15 @@ class Package(unittest.TestCase):
             )
 
             (folder / "package.json").write_text("{}", "utf-8")
+            same = 'import("holdfast").then(module => console.log(module.Client === require("holdfast").Client))'
+            self.assertEqual(run("node", "-e", same, cwd=folder), "true\n")
             (folder / "client.test.js").write_text(JEST_TEST, "utf-8")
             run(
                 npm.package("jest", "30.5.2") + "/bin/jest.js",
                 "--no-cache",
                 "client.test.js",
                 cwd=folder,
-                env=cluster.client_environment(),
+                env={**cluster.client_environment(), "NODE_OPTIONS": "--experimental-vm-modules"},
             )
 
 
