@@ -11,6 +11,7 @@ import itertools
 import math
 import os
 import signal
+import ssl
 import subprocess
 import sys
 import threading
@@ -678,6 +679,44 @@ class Security(unittest.TestCase):
             # Loading the system's authorities can outlast this timeout, so all attempts share a client.
             with holdfast.Client(url, token=root, timeout=0.5) as doubter:
                 wait_for("it is not trusted", lambda: refusal(doubter) == "tls")
+
+    def start_with_a_plain_authority(self):
+        """Returns a node and its client.  The authority has no key usage, as `openssl req` makes it by default."""
+        cluster = Cluster(1)
+        files, key = cluster.directory, "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+        for command in (
+            f"req -x509 {key} -keyout ca.key -out ca.crt -subj /CN=ca",
+            f"req {key} -keyout node.key -out node.csr -subj /CN=node -addext subjectAltName=IP:127.0.0.1",
+            "x509 -req -in node.csr -CA ca.crt -CAkey ca.key -copy_extensions copy -out node.crt",
+        ):
+            subprocess.run(["openssl", *command.split()], cwd=files, check=True, capture_output=True)
+        cluster.extra = f"--tls-key={files}/node.key", f"--tls-cert={files}/node.crt"
+        node = self.enterContext(cluster).nodes[0]
+        return node, self.enterContext(holdfast.Client(node.http_addr, cacert=f"{files}/ca.crt", timeout=HANG_S))
+
+    def test_an_authority_need_not_pass_the_strict_checks_of_python_3_13(self):
+        def strict(create=ssl.create_default_context, **options):
+            context = create(**options)
+            context.verify_flags |= ssl.VERIFY_X509_STRICT
+            return context
+
+        with mock.patch("ssl.create_default_context", strict):
+            self.start_with_a_plain_authority()[1].put("a", "1")
+
+    def test_a_write_times_out_if_send_returns_0_as_under_gevent(self):
+        def send(sock, data, real=ssl.SSLSocket.send):
+            self.assertLess(next(calls), 100_000, "the client spins")
+            with contextlib.suppress(ssl.SSLWantWriteError):
+                return real(sock, data)
+            return 0
+
+        (node, db), calls = self.start_with_a_plain_authority(), itertools.count()
+        db.put("a", "1")
+        node.pause()
+        self.addCleanup(node.resume)
+        db._caller.timeout = 0.5
+        with mock.patch("ssl.SSLSocket.send", send):
+            self.assertRaises(holdfast.Unavailable, db.put, "a", bytes(32 << 20))
 
     def test_unsafe_settings_are_refused(self):
         self.assertRaisesRegex(ValueError, "unencrypted", holdfast.Client, "8001,db2", token="t")

@@ -156,7 +156,10 @@ class Stream:
     async def send(self, data: bytes, deadline: float) -> None:
         rest = memoryview(data)
         while rest:
-            rest = rest[await self._complete(lambda: self._socket.send(rest), EVENT_WRITE, deadline) :]
+            if size := await self._complete(lambda: self._socket.send(rest), EVENT_WRITE, deadline):
+                rest = rest[size:]
+            else:  # gevent returns 0 where Python raises SSLWantWriteError
+                await self._wait(EVENT_WRITE, deadline)
 
     async def receive(self, deadline: float) -> bytes:
         await self._io.let_others_run()  # a busy watch would never have to wait

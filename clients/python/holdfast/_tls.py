@@ -36,6 +36,8 @@ def new_context(cafile: str | None = None, cadata: str | None = None) -> ssl.SSL
     """Verifies servers, and uses TLS 1.2 or the system's lowest version, whichever is higher."""
     context = ssl.create_default_context(cafile=cafile, cadata=cadata)
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # an intermediate authority is a trust anchor too
+    # Python 3.13 sets this, and so refuses authorities that nodes and the other clients accept.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     lowest = max(context.minimum_version, _system_minimum(), ssl.TLSVersion.TLSv1_2)
     context.minimum_version = ssl.TLSVersion(lowest)
     return context
