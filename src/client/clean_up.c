@@ -358,7 +358,7 @@ static void *run_cleaner(void *arg)
     return NULL;
 }
 
-/* If no thread can start, the leftovers wait for holdfast_clean_up. */
+/* If no thread can start, tries once itself.  What is left then waits for holdfast_clean_up. */
 static void start_cleaner(struct holdfast *db)
 {
     pthread_mutex_lock(&db->lock);
@@ -367,7 +367,10 @@ static void start_cleaner(struct holdfast *db)
     if (db->cleaner_state != CLEANER_RUNNING)
         db->cleaner_state =
             handle_start_thread(&db->cleaner, run_cleaner, db) ? CLEANER_RUNNING : CLEANER_NONE;
+    bool has_cleaner = db->cleaner_state == CLEANER_RUNNING;
     pthread_mutex_unlock(&db->lock);
+    if (!has_cleaner)
+        remove_leftovers(db, in_ms(db->timeout_ms));
 }
 
 void clean_up_lease(struct holdfast *db, const char *id)

@@ -6,6 +6,7 @@
 #include <holdfast/client.h>
 
 #include <poll.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -417,6 +418,26 @@ TEST(limit_errors_name_the_limit)
     r = holdfast_batch_json(db, holdfast_text("{\"operations\":[{\"type\":\"move\"}]}"), NULL);
     expect(r, HOLDFAST_BAD_REQUEST);
     ck_assert_int_eq(r->outcome, HOLDFAST_NOT_APPLIED);
+    holdfast_result_free(r);
+}
+
+TEST(a_lock_is_released_if_no_thread_can_start)
+{
+    struct holdfast_lease *lock;
+    pthread_attr_t usual, too_large;
+    pthread_getattr_default_np(&usual);
+    pthread_attr_init(&too_large);
+    pthread_attr_setstacksize(&too_large, SIZE_MAX / 4);
+    ck_assert_int_eq(pthread_setattr_default_np(&too_large), 0);
+    struct holdfast_result *r = holdfast_lock(db, holdfast_text("job"), NULL, &lock);
+    pthread_setattr_default_np(&usual);
+    pthread_attr_destroy(&too_large);
+    pthread_attr_destroy(&usual);
+    expect(r, HOLDFAST_NO_MEMORY);
+    holdfast_result_free(r);
+    r = holdfast_lock_state(db, holdfast_text("job"), 0, NULL);
+    expect(r, HOLDFAST_OK);
+    ck_assert_uint_eq(r->n_holders, 0);
     holdfast_result_free(r);
 }
 

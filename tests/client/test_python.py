@@ -6,6 +6,7 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import datetime
+import functools
 import http.server
 import itertools
 import math
@@ -412,13 +413,33 @@ class Signals(SharedCluster):
                 break
         for step in itertools.count():
             is_interrupted = call_with_signal(step, raise_interrupt, lock.release)
-            if lock.held:  # the release had not begun
+            if step == 0:  # nothing can guard the start of a function
                 continue
             wait_for_chores()
             self.assertEqual(self.db.count("free/"), 0, step)
             if not is_interrupted:
                 break
             (lock := self.db.lock("free", ttl=3600)).acquire()
+
+    def test_an_exception_at_each_step_of_the_end_of_a_block_leaves_the_lock_free(self):
+        for step in itertools.count(1):
+            lock = self.db.lock("block", ttl=3600, wait=0).__enter__()
+            is_interrupted = call_with_signal(step, raise_interrupt, functools.partial(lock.__exit__, None))
+            wait_for_chores()
+            self.assertEqual((lock.held, self.db.count("block/")), (False, 0), step)
+            if not is_interrupted:
+                break
+
+    def test_locks_leases_and_claims_are_given_up_if_no_thread_can_start(self):
+        self.db.append("work/", "job")
+        leases = self.db.request("GET", "/leases")["leases"]
+        with mock.patch("threading.Thread.start", side_effect=RuntimeError("can't start new thread")):
+            self.assertRaises(RuntimeError, self.db.lock("threadless", ttl=3600).acquire)
+            self.assertRaises(RuntimeError, self.db.lease(3600).acquire)
+            with mock.patch("holdfast._client.read_txn", side_effect=Interrupt):
+                self.assertRaises(Interrupt, self.db.pop, "work/", to="taken/", ttl=3600)
+        self.assertEqual([self.db.count("threadless/"), self.db.count("taken/")], [0, 0])
+        self.assertEqual(len(self.db.request("GET", "/leases")["leases"]), len(leases))
 
     def test_a_cancellation_at_each_step_of_a_lock_leaves_it_free(self):
         async def lock_and_release():

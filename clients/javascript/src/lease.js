@@ -273,8 +273,9 @@ export async function acquireLock(caller, name, { ttlMs, waitMs, limit, body, si
           lock: { key: readText(json, "key") ?? "", token: BigInt(json.token) },
         };
       } catch (error) {
-        const isUnanswered = signal?.aborted || caller.closed.aborted || error instanceof UnavailableError;
-        if (isUnanswered && unfinished) withdraw(unfinished);
+        // Any other error, such as a proxy's, may hide a place in the queue, or the lock itself.
+        const hasLeftQueue = error instanceof LockedError || error instanceof LeaseLostError;
+        if (unfinished && (signal?.aborted || !(hasLeftQueue || isRefusal(error)))) withdraw(unfinished);
         // A request in doubt cannot change to a new token, but a new request can.
         if (isRefusal(error) && unfinished?.maybeApplied) return undefined;
         hasWaited ||= error instanceof LockedError; // It has lost its place.

@@ -76,7 +76,11 @@ class Lease:
         return self
 
     def __exit__(self, kind: object, *_: object) -> None:
-        run(self._lease.__aexit__(kind))
+        try:
+            run(self._lease.__aexit__(kind))
+        except BaseException:  # a signal handler can raise it before the coroutine has begun
+            self._lease._abandon()
+            raise
 
     @property
     def id(self) -> str:
@@ -104,7 +108,11 @@ class Lease:
 
         False: no node has answered, and the client keeps trying in the background. Call again to learn more.
         """
-        return run(self._lease.release())
+        try:
+            return run(self._lease.release())
+        except BaseException:
+            self._lease._abandon()
+            raise
 
 
 class Lock(Lease):

@@ -42,8 +42,13 @@ class AsyncLease:
         try:
             if kind is None and not self._released:
                 self.check()
-        finally:
             await self.release()
+        except LeaseLost:
+            await self.release()
+            raise
+        except BaseException:
+            self._abandon()
+            raise
 
     @property
     def held(self) -> bool:
@@ -97,16 +102,14 @@ class AsyncLease:
 
         False: no node has answered, and the client keeps trying in the background. Call again to learn more.
         """
-        if not self.id or self._caller.inherited:
-            return True
         try:
+            if not self.id or self._caller.inherited:
+                return True
             self._released = True
             self._ended.set()
             await self._end(self._caller)
         except Unavailable:
             self._caller.chores.add_once(self._end)
-        except Error:
-            raise
         except BaseException:
             self._abandon()
             raise
@@ -120,12 +123,13 @@ class AsyncLease:
 
     def _abandon(self) -> None:
         """Undoes in the background whatever `acquire` has achieved."""
-        if self.id:
-            self._ended.set()
-        if self._request is None or self._caller.inherited:
+        if self._request is None or self._revoked or self._caller.inherited:
             return
         request = self._request
-        if request.result:
+        if self.id:
+            self._ended.set()
+            self._caller.chores.add_once(self._end)
+        elif request.result:
             self._caller.chores.add(lambda caller: self._revoke(caller, request.result["lease"]))
         elif request.sent_key and (request.in_doubt or "resume" in request.query):
             self._caller.chores.add(lambda caller: self._withdraw(caller, request))
