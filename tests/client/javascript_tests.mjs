@@ -480,6 +480,10 @@ export async function a_mirror_is_a_read_only_map_of_items({ db, op }) {
   mirror.forEach((item, key) => visited.push(key + item.text));
   equal(visited, ["p/a3", "p/b1", "p/\udcff2"]);
   equal([...mirror.keys()], [...new Map(mirror).keys()]);
+  const begun = mirror.values();
+  begun.next();
+  await mirror.waitRevision(await db.put("p/b", "new"));
+  equal(begun.next().value.text, "1");
   equal(
     [mirror.size, mirror.get(binary).text, mirror.has("p/a"), mirror.has("q"), mirror.get("p/"), mirror.set],
     [3, "2", true, false, undefined, undefined],

@@ -4,6 +4,7 @@
 The interface of JavaScript's is tested in javascript_tests.mjs."""
 
 import asyncio
+import collections
 import concurrent.futures
 import contextlib
 import json
@@ -246,7 +247,7 @@ class Python(SharedCluster):
         self.db = self.enterContext(self.cluster.client())
         self.db.delete_all()
 
-    def test_a_mirror_is_a_read_only_mapping_of_items(self) -> None:
+    def test_a_mirror_has_the_reads_of_a_dictionary(self) -> None:
         db = self.db
         db.batch([op.put("p/b", "1"), op.put(b"p/\xff", b"\0"), op.put("p/a", "", ttl=3600), op.put("q", "")])
         with db.mirror("p/") as mirror:
@@ -256,6 +257,13 @@ class Python(SharedCluster):
             self.assertEqual((len(mirror), "q" in mirror, mirror.get("q")), (3, False, None))
             with self.assertRaises(TypeError):
                 mirror["p/b"] = mirror["p/a"]
+
+    def test_only_a_snapshot_can_be_copied_key_by_key(self) -> None:
+        self.db.put("p/a", "1")
+        with self.db.mirror("p/") as mirror:
+            for copy in dict, {}.update, lambda each: {**each}, collections.OrderedDict, collections.UserDict:
+                self.assertRaisesRegex(TypeError, r"snapshot\(\)", copy, mirror)
+            self.assertEqual([dict(mirror.snapshot()), dict(mirror.items()), mirror], [{"p/a": mirror["p/a"]}] * 3)
 
     def test_waits_tell_changes_from_the_revisions_of_other_keys(self) -> None:
         with self.db.mirror("p/", heartbeat=0.1) as mirror:

@@ -51,7 +51,7 @@ class Watch:
 
 
 class Mirror(BaseMirror):
-    """A read-only mapping of keys to items. Each read, and each iteration, shows one whole revision."""
+    """The items under a prefix, by key. Each read, and each iteration, shows one whole revision."""
 
     def wait_revision(self, revision: int, timeout: Duration | None = None) -> Snapshot:
         """A snapshot at this revision or later. Raises Unavailable after `timeout`, by default the mirror's."""
@@ -160,7 +160,7 @@ class Client(BaseClient):
         self.close()
 
     def mirror(self, prefix: Data, *, heartbeat: Duration = 1.0, timeout: Duration | None = None) -> Mirror:
-        """Loads the keys under a prefix into a mapping that a watch keeps current.
+        """Loads the keys under a prefix into a copy that a watch keeps current.
 
         heartbeat: how often the mirror confirms that it is current.
         timeout: replaces the client's timeout, which covers the whole load.

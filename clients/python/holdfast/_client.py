@@ -475,7 +475,7 @@ class AsyncClient(BaseClient):
         return AsyncWatch(self._caller, query, from_revision, initial, seconds(heartbeat))
 
     async def mirror(self, prefix: Data, *, heartbeat: Duration = 1.0, timeout: Duration | None = None) -> AsyncMirror:
-        """Loads the keys under a prefix into a mapping that a watch keeps current.
+        """Loads the keys under a prefix into a copy that a watch keeps current.
 
         heartbeat: how often the mirror confirms that it is current.
         timeout: replaces the client's timeout, which covers the whole load.

@@ -12,7 +12,7 @@ from __future__ import annotations
 import contextlib
 import math
 import threading
-from typing import Callable, ItemsView, Iterator, KeysView, Mapping, TypeVar, ValuesView
+from typing import Callable, Collection, ItemsView, Iterator, NoReturn, TypeVar, ValuesView, overload
 
 from ._caller import Caller, Request
 from ._errors import REFUSALS, Compacted, Error, Unavailable
@@ -23,6 +23,7 @@ from ._values import Data, Duration, Item, seconds
 from ._watch import AsyncWatch
 
 Self = TypeVar("Self", bound="BaseMirror")
+T = TypeVar("T")
 _RELOAD_PAUSE_S = 0.05
 _FAILURE_PAUSE_S = 1
 _SHORTEST_POLL = "100ms"
@@ -140,7 +141,9 @@ class Replica:
             self.current_at = max(self.current_at, response.sent)
 
 
-class BaseMirror(Mapping[str, Item]):
+class BaseMirror(Collection[str]):
+    """Not a Mapping, because Python copies one by a lookup for each key, which would mix revisions."""
+
     def __init__(self, caller: Callable[[], Caller], prefix: bytes, heartbeat: float, timeout: float) -> None:
         self._caller = caller  # returns this process's
         self._replicas = {this_process(): Replica(caller(), prefix, heartbeat, timeout, None)}
@@ -228,9 +231,27 @@ class BaseMirror(Mapping[str, Item]):
     def __len__(self) -> int:
         return len(self.snapshot())
 
-    # The views of Mapping would look up each key in the latest revision.
-    def keys(self) -> KeysView[str]:
-        return self.snapshot().keys()
+    def __contains__(self, key: object) -> bool:
+        return key in self.snapshot()
+
+    def __eq__(self, other: object) -> bool:
+        return other is self or self.snapshot() == other
+
+    @overload
+    def get(self, key: Data) -> Item | None: ...
+    @overload
+    def get(self, key: Data, default: T) -> Item | T: ...
+    def get(self, key: Data, default: object = None) -> object:
+        try:
+            return self[key]
+        except KeyError:
+            return default
+
+    def keys(self) -> NoReturn:
+        """Raises TypeError. `dict(mirror)`, `{**mirror}` and `update(mirror)` all begin with this call."""
+        raise TypeError(
+            "a mirror changes while it is copied; write dict(mirror.snapshot()), or mirror.snapshot().keys()"
+        )
 
     def values(self) -> ValuesView[Item]:
         return self.snapshot().values()
@@ -240,7 +261,7 @@ class BaseMirror(Mapping[str, Item]):
 
 
 class AsyncMirror(BaseMirror):
-    """A read-only mapping of keys to items. Each read, and each iteration, shows one whole revision."""
+    """The items under a prefix, by key. Each read, and each iteration, shows one whole revision."""
 
     async def __aenter__(self) -> AsyncMirror:
         return self
