@@ -315,6 +315,46 @@ export async function many_calls_share_a_client_and_a_signal_in_node({ db }) {
   equal(new Set(sums).size, 50);
 }
 
+export async function nothing_that_has_ended_leaves_a_listener_or_a_timer_in_node({ db, connect, holdfast }) {
+  const { getEventListeners } = await import("node:events");
+  const timers = () => process.getActiveResourcesInfo().filter(kind => kind === "Timeout").length;
+  const { signal } = new AbortController(),
+    timersBefore = timers();
+  const uses = {
+    burst: () => Promise.all(range(50).map(() => db.put("tidy/a", "1", { signal }))),
+    list: () => db.list("tidy/", { signal }),
+    refusal: () => rejects(db.put("tidy/a", "2", { ifRevision: 0, signal }), holdfast.ConditionFailedError),
+    outage: () => rejects(connect("127.0.0.1:1", { timeout: 50 }).get("a", { signal }), holdfast.UnavailableError),
+    wait: () => db.pop("tidy/none/", { wait: 100, signal }),
+    lease: () => db.withLease({ signal }, () => {}),
+    lock: () =>
+      db.withLock("tidy", { signal }, () => rejects(db.lock("tidy", { wait: 100, signal }), holdfast.LockedError)),
+    async watch() {
+      using watch = await db.watch("tidy/", { signal });
+      await watch.poll(1);
+    },
+    async mirror() {
+      using mirror = await db.mirror("tidy/", { signal });
+      await mirror.waitChange(mirror.snapshot(), { timeout: 1, signal });
+    },
+  };
+  for (const [name, use] of Object.entries(uses)) {
+    await use();
+    await sleep(0);
+    equal([name, getEventListeners(signal, "abort").length, timers() - timersBefore], [name, 0, 0]);
+  }
+}
+
+export async function a_signal_that_was_used_before_still_aborts({ db }) {
+  const controller = new AbortController(),
+    { signal } = controller;
+  await db.get("a", { signal });
+  const waiting = db.pop("none/", { wait: Infinity, signal });
+  await db.get("a", { signal });
+  controller.abort(new RangeError("enough"));
+  await rejects(waiting, RangeError, /enough/);
+}
+
 export async function a_burst_opens_few_connections_and_holds_up_no_wait_in_node({ db, connect, holdfast, endpoints }) {
   // If the node stalls, the client replaces connections.  The old ones stay listed until Node.js has freed them.
   const { Socket } = await import("node:net");

@@ -24,6 +24,10 @@ export class Queue {
   /** @type {Entry<T>} Joins the two ends to a ring. */
   #ends = newEntry();
 
+  get isEmpty() {
+    return this.#ends.next === this.#ends;
+  }
+
   /** @param {T} value */
   push(value) {
     const entry = newEntry(value);

@@ -36,22 +36,31 @@ export function atDeadline(deadline, action, isBackground = false) {
   return () => clearTimeout(timer);
 }
 
-// Each signal gets one listener for all actions, because Node.js warns of a leak at the eleventh.
+// A signal has one listener for all actions, because Node.js warns of a leak at the eleventh.  It has none while it has
+// no action, because a signal of AbortSignal.any cannot be collected while it has a listener.
 /** @type {WeakMap<AbortSignal, Queue<() => void>>} */
 const abortActions = new WeakMap();
 
-/** @param {AbortSignal} signal */
-function actionsOf(signal) {
-  const known = abortActions.get(signal);
-  if (known) return known;
-  /** @type {Queue<() => void>} */
-  const actions = new Queue();
-  abortActions.set(signal, actions);
-  const runAll = () => {
-    for (let action; (action = actions.shift()); ) action();
+/** @this {AbortSignal} */
+function runActions() {
+  for (let action; (action = abortActions.get(this)?.shift()); ) action();
+}
+
+/**
+ * Returns a function that removes the action.
+ * @param {AbortSignal} signal
+ * @param {() => void} action
+ */
+function addAction(signal, action) {
+  const actions = abortActions.get(signal) ?? new Queue();
+  if (actions.isEmpty) {
+    abortActions.set(signal, actions);
+    signal.addEventListener("abort", runActions, { once: true });
+  }
+  const entry = actions.push(action);
+  return () => {
+    if (Queue.remove(entry) && actions.isEmpty) signal.removeEventListener("abort", runActions);
   };
-  signal.addEventListener("abort", runAll, { once: true });
-  return actions;
 }
 
 /**
@@ -61,11 +70,11 @@ function actionsOf(signal) {
  * @param {() => void} action
  */
 export function onAbort(signals, action) {
-  /** @type {Array<import("./queue.js").Entry<() => void>>} */
-  const entries = [];
+  /** @type {Array<() => void>} */
+  const removers = [];
   if (signals.some(signal => signal?.aborted)) action();
-  else for (const signal of signals) if (signal) entries.push(actionsOf(signal).push(action));
-  return () => entries.forEach(Queue.remove);
+  else for (const signal of signals) if (signal) removers.push(addAction(signal, action));
+  return () => removers.forEach(remove => remove());
 }
 
 /**
