@@ -430,7 +430,7 @@ export interface LockEntry {
   /** The fencing token that it has, or will get. */
   readonly token: bigint;
   /** Undefined if the node does not report it. */
-  readonly limit: number | undefined;
+  readonly limit: number;
   /** Undefined for a waiter. */
   readonly lease: string | undefined;
 }

@@ -102,7 +102,7 @@ export class BaseClient {
   constructor(transport, endpoints, { timeout = "10s", insecureToken, cacert, cert }, token) {
     // An older engine would round large integers without an error.  rawJSON came with the means to keep them.
     if (!("rawJSON" in JSON && "toBase64" in Uint8Array.prototype))
-      throw new Error("Holdfast's client needs Node.js 26 or a current browser; upgrade, or use the client of 0.2.0");
+      throw new Error("Holdfast's client needs Node.js 26 or a current browser; upgrade to one of them");
     const nodes = new Nodes(
       endpoints ?? "localhost:8001,8002,8003",
       cacert || cert ? "https" : "http",

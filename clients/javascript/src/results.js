@@ -108,7 +108,7 @@ class LockEntry {
   constructor(json) {
     this.value = readBytes(json, "value") ?? new Uint8Array();
     this.token = BigInt(json.token ?? json.since_revision);
-    /** @type {number | undefined} */
+    /** @type {number} */
     this.limit = json.limit;
     /** @type {string | undefined} */
     this.lease = json.lease;

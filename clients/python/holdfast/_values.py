@@ -252,7 +252,7 @@ class LockEntry:
 
     value: bytes
     token: int
-    limit: int | None  # None if the node does not report it
+    limit: int
     lease: str | None  # of a holder
 
     @property
@@ -270,7 +270,7 @@ class LockState:
 
 def read_lock_state(json: Json) -> LockState:
     def entry(each: Json, token: str) -> LockEntry:
-        return LockEntry(_bytes(each, "value") or b"", each[token], each.get("limit"), each.get("lease"))
+        return LockEntry(_bytes(each, "value") or b"", each[token], each["limit"], each.get("lease"))
 
     holders = [json, *json.get("other_holders", ())] if json["held"] else []
     return LockState(
