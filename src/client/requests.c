@@ -458,29 +458,46 @@ static bool json_op_lacks_separator(const cJSON *op)
            !ends_in_separator(holdfast_bytes(tail, size));
 }
 
-struct json_effects {
-    /* False if all operations only read.  The request is then sent without an idempotency key,
-     * which lets the node serve it without writing to the Raft log. */
-    bool may_write;
-    bool may_delete_any_key, lacks_separator;
-};
+/* Names an operation as a node does.  `list` is "operations", "then" or "else".  Returns false. */
+static bool refuse_op(const char *list, size_t index, const char *fault,
+                      char why[HOLDFAST_MESSAGE_MAX])
+{
+    if (strcmp(list, "operations") == 0)
+        snprintf(why, HOLDFAST_MESSAGE_MAX, "operation %zu: %s", index, fault);
+    else
+        snprintf(why, HOLDFAST_MESSAGE_MAX, "\"%.20s\", operation %zu: %s", list, index, fault);
+    return false;
+}
 
-static struct json_effects json_effects_of(struct holdfast_bytes json)
+static const char *json_op_fault(const cJSON *op)
+{
+    if (json_op_may_delete_any_key(op))
+        return "a delete_prefix or a pop has an empty prefix; to delete every key, use the "
+               "operation delete-all (HOLDFAST_OP_DELETE_ALL) instead of JSON; if the prefix "
+               "begins with a NUL, give it as prefix_b64";
+    return json_op_lacks_separator(op) ? NEEDS_SEPARATOR : NULL;
+}
+
+/* If all operations only read, the request is no write.  It is then sent without an idempotency
+ * key, which lets the node serve it without writing to the Raft log. */
+static bool check_json_ops(struct holdfast_bytes json, struct effects *effects,
+                           char why[HOLDFAST_MESSAGE_MAX])
 {
     cJSON *tree = cJSON_ParseWithLength(json.data, json.size);
-    bool is_object = cJSON_IsObject(tree);
-    struct json_effects effects = { .may_write = !is_object };
+    bool is_object = cJSON_IsObject(tree), ok = true;
+    effects->is_write = !is_object;
     for (const cJSON *list = is_object ? tree->child : NULL; list != NULL; list = list->next) {
         if (strcmp(list->string, "if") == 0)
             continue;
-        for (const cJSON *op = list->child; op != NULL; op = op->next) {
-            effects.may_write |= !json_op_reads(op);
-            effects.may_delete_any_key |= json_op_may_delete_any_key(op);
-            effects.lacks_separator |= json_op_lacks_separator(op);
+        size_t index = 0;
+        for (const cJSON *op = list->child; ok && op != NULL; op = op->next, index++) {
+            const char *fault = json_op_fault(op);
+            effects->is_write |= !json_op_reads(op);
+            ok = fault == NULL || refuse_op(list->string, index, fault, why);
         }
     }
     cJSON_Delete(tree);
-    return effects;
+    return ok;
 }
 
 static struct holdfast_result *post_operations(struct holdfast *db, const char *path,
@@ -490,17 +507,12 @@ static struct holdfast_result *post_operations(struct holdfast *db, const char *
     struct buffer body = { 0 };
     if (json.size == 0 || json.data == NULL)
         return result_failure(HOLDFAST_BAD_ARGUMENT, if_empty);
-    struct json_effects effects = json_effects_of(json);
-    if (effects.may_delete_any_key)
-        return result_failure(HOLDFAST_BAD_ARGUMENT,
-                              "a delete_prefix or a pop has an empty prefix; to delete every key, "
-                              "use the operation delete-all (HOLDFAST_OP_DELETE_ALL) instead of "
-                              "JSON; if the prefix begins with a NUL, give it as prefix_b64");
-    if (effects.lacks_separator)
-        return result_failure(HOLDFAST_BAD_ARGUMENT, NEEDS_SEPARATOR);
+    struct effects effects = { 0 };
+    char why[HOLDFAST_MESSAGE_MAX];
+    if (!check_json_ops(json, &effects, why))
+        return result_failure(HOLDFAST_BAD_ARGUMENT, why);
     buffer_add(&body, json.data, json.size);
-    return post_json(db, path, &body, (struct effects){ .is_write = effects.may_write }, call,
-                     RESPONSE_BATCH);
+    return post_json(db, path, &body, effects, call, RESPONSE_BATCH);
 }
 
 struct holdfast_result *holdfast_batch_json(struct holdfast *db, struct holdfast_bytes json,
@@ -605,26 +617,19 @@ static bool op_is_valid(const struct holdfast_op *op, bool in_txn)
 }
 
 /* Appends the operations to `body` as the elements of a JSON array, and adds what they do to
- * *effects.  If an operation is invalid, returns false with a message in `why`.  `list_name`
- * is the name of the list in that message, such as "the batch". */
+ * *effects.  If an operation is invalid, returns false with a message in `why`. */
 static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n_ops,
-                    const char *list_name, struct effects *effects, char why[HOLDFAST_MESSAGE_MAX])
+                    const char *list, struct effects *effects, char why[HOLDFAST_MESSAGE_MAX])
 {
     for (size_t i = 0; i < n_ops; i++) {
-        if (!op_is_valid(&ops[i], strcmp(list_name, "the batch") != 0)) {
-            snprintf(
-                why, HOLDFAST_MESSAGE_MAX,
-                "operation %zu of %s has no key or prefix of 1 to 8192 bytes, or its type, value "
-                "or condition is wrong",
-                i, list_name);
-            return false;
-        }
+        if (!op_is_valid(&ops[i], strcmp(list, "operations") != 0))
+            return refuse_op(list, i,
+                             "it has no key or prefix of 1 to 8192 bytes, or its type, value or "
+                             "condition is wrong",
+                             why);
         bool is_queue = ops[i].type == HOLDFAST_OP_APPEND || ops[i].type == HOLDFAST_OP_POP;
-        if (is_queue && !ends_in_separator(ops[i].key)) {
-            snprintf(why, HOLDFAST_MESSAGE_MAX, "operation %zu of %s: " NEEDS_SEPARATOR, i,
-                     list_name);
-            return false;
-        }
+        if (is_queue && !ends_in_separator(ops[i].key))
+            return refuse_op(list, i, NEEDS_SEPARATOR, why);
         add_op(body, &ops[i], i == 0);
         effects->is_write |= ops[i].type != HOLDFAST_OP_GET && ops[i].type != HOLDFAST_OP_LIST;
         effects->means_all_keys |= ops[i].type == HOLDFAST_OP_DELETE_ALL;
@@ -639,7 +644,7 @@ struct holdfast_result *holdfast_batch(struct holdfast *db, const struct holdfas
     char why[HOLDFAST_MESSAGE_MAX];
     struct effects effects = { 0 };
     buffer_text(&body, "{\"operations\":[");
-    if (!add_ops(&body, ops, n_ops, "the batch", &effects, why)) {
+    if (!add_ops(&body, ops, n_ops, "operations", &effects, why)) {
         buffer_free(&body);
         return result_failure(HOLDFAST_BAD_ARGUMENT, why);
     }
@@ -711,9 +716,9 @@ struct holdfast_result *holdfast_txn(struct holdfast *db, const struct holdfast_
     buffer_text(&body, "{\"if\":[");
     bool good = add_comparisons(&body, &t, why);
     buffer_text(&body, "],\"then\":[");
-    good = good && add_ops(&body, t.then_ops, t.n_then, "\"then\"", &effects, why);
+    good = good && add_ops(&body, t.then_ops, t.n_then, "then", &effects, why);
     buffer_text(&body, "],\"else\":[");
-    good = good && add_ops(&body, t.else_ops, t.n_else, "\"else\"", &effects, why);
+    good = good && add_ops(&body, t.else_ops, t.n_else, "else", &effects, why);
     buffer_text(&body, "]}");
     if (!good) {
         buffer_free(&body);

@@ -352,7 +352,7 @@ static int add_one(struct operations *all, int n, const struct word *words, cons
             ? read_comparison(n, words, place, all->percent, &all->comparisons[all->n[IF]], why)
             : read_operation(all, n, words, place, &all->ops[n_ops], &all->extras[n_ops], why);
     if (taken > 0)
-        all->n[all->section]++;
+        all->lines[all->section][all->n[all->section]++] = all->line;
     return taken;
 }
 

@@ -23,6 +23,10 @@ struct operations {
     /* The values that are a "-" without quotes: how many, and the last one. */
     size_t n_dashes;
     struct holdfast_bytes *dash;
+    /* For messages: the file's name, or NULL, the line that is being parsed, and that of each
+     * comparison and operation. */
+    const char *source;
+    size_t line, lines[SECTIONS][BATCH_OPS_MAX];
 };
 
 /* Parses `n` words, and adds their comparisons and operations to `all`, which keeps pointers into

@@ -13,6 +13,7 @@
 #include <cli/session/output.h>
 #include <cli/session/session.h>
 #include <cli/session/split_words.h>
+#include <cli/txn/error_line.h>
 #include <cli/txn/interruptible.h>
 #include <cli/txn/operations.h>
 #include <holdfast/client.h>
@@ -132,9 +133,19 @@ static bool popped_nothing(const struct holdfast_result *result)
 
 /* Prints the result, and returns the exit status.  The status is 1 if a transaction's comparisons
  * were false, or if every pop operation found its queue empty.  So a script can write `if holdfast
- * txn ...` and `while holdfast batch pop ...`. */
-static int show(struct session *session, bool is_txn, struct holdfast_result *result)
+ * txn ...` and `while holdfast batch pop ...`.  `json` is the request's text, if it was given as
+ * JSON. */
+static int show(struct session *session, struct operations *all, const char *json,
+                struct holdfast_result *result)
 {
+    struct error_text why;
+    bool is_txn = all->is_txn;
+    if (result->error != HOLDFAST_OK && result->error != HOLDFAST_NO_MEMORY &&
+        all->source != NULL) {
+        error_text_set(&why, "%s", result->message);
+        error_line_add(all, json, &why);
+        result->message = why.text;
+    }
     bool failed =
         result->error == HOLDFAST_OK && ((is_txn && !result->succeeded) || popped_nothing(result));
     for (size_t i = 0; i < result->n_ops; i++)
@@ -148,7 +159,7 @@ static int show(struct session *session, bool is_txn, struct holdfast_result *re
 
 /* ---- the request */
 
-static int send_all(struct session *session, const struct operations *all)
+static int send_all(struct session *session, struct operations *all)
 {
     struct holdfast_txn txn = HOLDFAST_TXN_INIT;
     if (all->section == NONE)
@@ -163,17 +174,18 @@ static int send_all(struct session *session, const struct operations *all)
     txn.else_ops = all->ops + all->n[THEN];
     txn.n_else = all->n[ELSE];
     interruptible_begin(session);
-    return show(session, all->is_txn,
+    return show(session, all, NULL,
                 all->is_txn ? holdfast_txn(session->db, &txn, &session->call)
                             : holdfast_batch(session->db, all->ops, all->n[THEN], &session->call));
 }
 
-static int send_json(struct session *session, bool is_txn, struct holdfast_bytes json)
+static int send_json(struct session *session, struct operations *all, const char *text)
 {
+    struct holdfast_bytes json = holdfast_text(text);
     interruptible_begin(session);
-    return show(session, is_txn,
-                is_txn ? holdfast_txn_json(session->db, json, &session->call)
-                       : holdfast_batch_json(session->db, json, &session->call));
+    return show(session, all, text,
+                all->is_txn ? holdfast_txn_json(session->db, json, &session->call)
+                            : holdfast_batch_json(session->db, json, &session->call));
 }
 
 /* ---- lines */
@@ -219,6 +231,7 @@ static bool read_block(struct session *session, struct operations *all, struct l
         char *line = session->next_line(session, all->is_txn ? "txn> " : "batch> ");
         if (line == NULL)
             return print_failure("the %s has no line with end", all->is_txn ? "txn" : "batch");
+        all->line = session->line;
         ok = split_line(lines, line, &words, &why);
         ends = ok && words_are(&words, "end");
         cancels = ok && words_are(&words, "cancel");
@@ -237,6 +250,7 @@ static bool read_block(struct session *session, struct operations *all, struct l
 static int run_shell(struct session *session, struct operations *all)
 {
     struct lines lines = { 0 };
+    all->source = session->interactive ? NULL : "standard input";
     if (session->interactive)
         printf("%s; then end, or cancel\n",
                all->is_txn
@@ -261,6 +275,7 @@ static int run_lines(struct session *session, struct operations *all, struct sli
     bool ok = true;
     while (ok && text_file_next(&file, &why)) {
         struct words words;
+        all->line = file.number;
         ok = split_line(&lines, memory_strdup(file.line), &words, &why) &&
              operations_add(all, words.n, words.at, true, &why);
         words_fini(&words);
@@ -283,10 +298,11 @@ static int run_text(struct session *session, struct operations *all, FILE *file,
     char *text = client_read_all(file, name, OPERATIONS_INPUT_MAX, &size);
     if (text == NULL)
         return COMMAND_USAGE;
+    all->source = name;
     if (!text_file_clean(name, text, &size, &why))
         status = usage_error("%s", why.text);
     else if (text[strspn(text, " \t\n")] == '{')
-        status = send_json(session, all->is_txn, holdfast_bytes(text, size));
+        status = send_json(session, all, text);
     else
         status = run_lines(session, all, slice_of(text, size), name);
     free(text);
