@@ -6,6 +6,7 @@
 #include <base/config/command_line.h>
 #include <base/config/paths.h>
 #include <base/config/settings.h>
+#include <base/config/variables.h>
 #include <base/error_text.h>
 #include <base/os/secret_file.h>
 #include <base/os/text_file.h>
@@ -17,24 +18,27 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { PATH_SIZE_MAX = 4096, KEY_FILE_MAX = 64 * 1024 };
+enum { PATH_SIZE_MAX = 4096, KEY_FILE_MAX = 64 * 1024, TOKEN_SIZE_MAX = 1024 };
 enum { EMPTY_FILE_WAIT_MS = 10 * 1000, EMPTY_FILE_POLL_MS = 20 };
 /* Few enough that a node does not lock the address out for guessing tokens. */
 enum { REFUSALS_MAX = 5, REFUSAL_PAUSE_MS = 1000 };
 
 /* ---- Reading the profile */
 
+enum { PROFILE_SETTINGS = 6 };
+
 struct profile {
     struct connect connect;
-    /* The directory that contains the profile.  Relative paths in the profile are resolved against
-     * it. */
-    char folder[PATH_SIZE_MAX];
+    /* Relative paths in the profile are resolved against `folder`, which contains it. */
+    char folder[PATH_SIZE_MAX], path[PATH_SIZE_MAX];
+    size_t lines[PROFILE_SETTINGS]; /* Of each setting, or 0. */
 };
 
 static const struct flag profile_settings[] = {
     CONNECT_FLAGS(struct profile, connect, 0),
     { .name = NULL },
 };
+static_assert(sizeof profile_settings / sizeof profile_settings[0] == PROFILE_SETTINGS + 1);
 
 /* Builds the path of the profile, and returns true if that file exists.  The path is
  * $XDG_CONFIG_HOME/holdfast, or ~/.config/holdfast if that variable is not set. */
@@ -70,7 +74,6 @@ static char *absolute(const char *folder, const char *path)
 static bool set_from_profile(void *arg, const char *where, size_t line, const char *name,
                              const char *value, struct error_text *why)
 {
-    (void)line;
     struct profile *profile = arg;
     const char *rest;
     const struct flag *flag = flags_find(profile_settings, 0, name, &rest);
@@ -79,11 +82,43 @@ static bool set_from_profile(void *arg, const char *where, size_t line, const ch
                       "%.200s: there is no setting %.60s; a profile has endpoints, cacert, "
                       "cert, key, token-file and insecure",
                       where, name);
+    profile->lines[flag - profile_settings] = line;
     bool is_path = flag->read == flag_path;
     const char *kept = is_path ? absolute(profile->folder, value) : memory_strdup(value);
     if (flag->read(flag, kept, (char *)profile + flag->at, why))
         return true;
     return reject(why, "%.200s: %s: %.400s", where, name, why->text);
+}
+
+static const char *value_of(const struct connect *connect, const struct flag *setting)
+{
+    static_assert(offsetof(struct profile, connect) == 0);
+    return *(const char *const *)((const char *)connect + setting->at);
+}
+
+static bool is_about(const char *message, const struct flag *setting, const char *value)
+{
+    if (setting->read != flag_path)
+        return strstr(message, "http://") != NULL || strstr(message, " endpoints; ") != NULL;
+    return strstr(message, value) != NULL ||
+           (flags_list_has("cert key", setting->name) && strstr(message, "cert and key") != NULL);
+}
+
+/* Reports a setting that was refused after the profile had been read, with its line there. */
+static int refuse_setting(const struct connect *connect, const struct profile *profile,
+                          const char *why)
+{
+    for (size_t i = 0; i < PROFILE_SETTINGS; i++) {
+        const struct flag *setting = &profile_settings[i];
+        if (profile->lines[i] == 0 || setting->read == flag_true)
+            continue;
+        const char *value = value_of(connect, setting);
+        bool is_in_force = value == value_of(&profile->connect, setting);
+        if (is_in_force && is_about(why, setting, value))
+            return usage_error("%s:%zu: %s: %s", profile->path, profile->lines[i], setting->name,
+                               why);
+    }
+    return usage_error("%s", why);
 }
 
 /* ---- Merging the flags, the environment and the profile */
@@ -150,6 +185,10 @@ static bool read_token(const char *path, char text[TOKEN_FILE_MAX + 1], struct e
     if (strpbrk(line, " \t") != NULL)
         return reject(why, "%s:%zu: the token has spaces; put it on a line by itself", path,
                       number);
+    for (size_t i = 0; line[i] != '\0'; i++)
+        if (line[i] < '!' || line[i] > '~' || i == TOKEN_SIZE_MAX)
+            return reject(why, "%s:%zu: a token has at most %d characters, all visible ASCII", path,
+                          number, TOKEN_SIZE_MAX);
     memmove(text, line, strlen(line) + 1);
     return true;
 }
@@ -201,11 +240,15 @@ static bool check_key(const char *path, struct error_text *why)
     return ok;
 }
 
-static bool resolve_settings(struct connect *connect, struct error_text *why)
+static bool merge_sources(struct connect *connect, struct profile *profile, struct error_text *why)
 {
-    static struct profile profile;
-    static char token[TOKEN_FILE_MAX + 1];
-    char path[PATH_SIZE_MAX];
+    static const struct flag variables[] = {
+        { .name = "endpoints" }, { .name = "token" }, { .name = "token-file" },
+        { .name = "cacert" },    { .name = "cert" },  { .name = "key" },
+        { .name = NULL },
+    };
+    if (!variables_check_names(variables, why))
+        return false;
     struct connect environment = {
         .endpoints = variable("HOLDFAST_ENDPOINTS"),
         .cacert = variable("HOLDFAST_CACERT"),
@@ -216,10 +259,10 @@ static bool resolve_settings(struct connect *connect, struct error_text *why)
     if (environment.token == NULL)
         environment.token_file = variable("HOLDFAST_TOKEN_FILE");
     fill_all(connect, &environment);
-    if (connect->endpoints == NULL && find_profile(profile.folder, path)) {
-        if (!settings_read(path, set_from_profile, &profile, why))
+    if (connect->endpoints == NULL && find_profile(profile->folder, profile->path)) {
+        if (!settings_read(profile->path, set_from_profile, profile, why))
             return false;
-        fill_all(connect, &profile.connect);
+        fill_all(connect, &profile->connect);
     }
     if (connect->endpoints == NULL && variable("ETCDCTL_ENDPOINTS") != NULL)
         fputs("holdfast: ETCDCTL_ENDPOINTS is ignored; set HOLDFAST_ENDPOINTS\n", stderr);
@@ -232,6 +275,12 @@ static bool resolve_settings(struct connect *connect, struct error_text *why)
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
         if (files[i][1] != NULL && !path_check_argument(files[i][1], why))
             return reject(why, "%s: %s", files[i][0], why->text);
+    return true;
+}
+
+static bool read_secrets(struct connect *connect, struct error_text *why)
+{
+    static char token[TOKEN_FILE_MAX + 1];
     if (connect->token == NULL && connect->token_file != NULL) {
         if (!read_token(connect->token_file, token, why))
             return false;
@@ -242,9 +291,12 @@ static bool resolve_settings(struct connect *connect, struct error_text *why)
 
 int connect_open(struct connect *connect, struct holdfast_options *options, struct holdfast **out)
 {
+    static struct profile profile;
     struct error_text why;
-    if (!resolve_settings(connect, &why))
+    if (!merge_sources(connect, &profile, &why))
         return usage_error("%s", why.text);
+    if (!read_secrets(connect, &why))
+        return refuse_setting(connect, &profile, why.text);
     options->user_agent = "holdfast";
     options->token = connect->token;
     options->read_token = connect->token_file != NULL ? on_token_refused : NULL;
@@ -254,7 +306,7 @@ int connect_open(struct connect *connect, struct holdfast_options *options, stru
     options->key = connect->key;
     options->insecure = connect->insecure;
     if (holdfast_open(connect->endpoints, options, out, why.text) != HOLDFAST_OK)
-        return usage_error("%s", why.text);
+        return refuse_setting(connect, &profile, why.text);
     return COMMAND_OK;
 }
 

@@ -1,13 +1,13 @@
 // The entry point for Node.js.
 import { readFileSync, statSync } from "node:fs";
 import paths from "node:path";
-import { env } from "node:process";
 
-import { checkOptions } from "./arguments.js";
+import { checkOptions, visibleAscii } from "./arguments.js";
 import { BaseClient, CLIENT_OPTIONS } from "./client.js";
 import { newTransport } from "./connections.js";
 import { cleanText } from "./text_file.js";
 import { Token } from "./token.js";
+import { checkVariableNames, variable } from "./variables.js";
 
 export {
   CompactedError,
@@ -19,12 +19,6 @@ export {
   UnavailableError,
 } from "./errors.js";
 export { op } from "./op.js";
-
-/**
- * @param {string} name
- * @returns {string | undefined}
- */
-const setting = name => env[`HOLDFAST_${name}`]?.trimEnd() || undefined;
 
 /**
  * Reads a file, and returns a function that reads it again.  While the file is being replaced, or is
@@ -64,21 +58,28 @@ function readOrThrow(option, path) {
 
 /**
  * The first line that is neither blank nor a comment, so a node's file of root tokens works too.
- * @param {string | undefined} text
+ * @param {string | undefined} path
+ * @param {string} text
  */
-const firstToken = text => text?.match(/^[ \t]*([^#\s].*)/m)?.[1];
+function firstToken(path, text = "") {
+  const lines = text.split("\n").map(line => line.trimStart());
+  const index = lines.findIndex(line => line && !line.startsWith("#"));
+  return index < 0 ? undefined : visibleAscii(`token at ${path}:${index + 1}`, lines[index]);
+}
 
 export class Client extends BaseClient {
   /**
    * @param {string | readonly string[]} [endpoints]
    * @param {import("../index.js").ClientOptions} options
    */
-  constructor(endpoints = setting("ENDPOINTS"), options = {}) {
+  constructor(endpoints = variable("ENDPOINTS"), options = {}) {
     checkOptions(options, [...CLIENT_OPTIONS, "cacert", "cert", "key"]);
-    const { cacert = setting("CACERT"), cert = setting("CERT"), key = setting("KEY") } = options;
-    const token = options.token ?? setting("TOKEN");
-    const readTokenFile = fileReader("HOLDFAST_TOKEN_FILE", token === undefined ? setting("TOKEN_FILE") : undefined);
-    const readToken = () => token?.toString().trim() ?? firstToken(readTokenFile()?.toString());
+    checkVariableNames();
+    const { cacert = variable("CACERT"), cert = variable("CERT"), key = variable("KEY") } = options;
+    const token = options.token ?? variable("TOKEN");
+    const tokenFile = token === undefined ? variable("TOKEN_FILE") : undefined;
+    const readTokenFile = fileReader("HOLDFAST_TOKEN_FILE", tokenFile);
+    const readToken = () => token?.toString().trim() ?? firstToken(tokenFile, readTokenFile()?.toString());
     const readCa = fileReader("cacert", cacert),
       readCert = fileReader("cert", cert),
       readKey = fileReader("key", cert && (key ?? cert)); // Without a file of its own, the key is in the certificate's.

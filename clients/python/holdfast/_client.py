@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from typing import Any, Callable, Iterable, Sequence, TypeVar
 
 from . import op
@@ -45,14 +44,11 @@ from ._values import (
     ttl_text,
     when_text,
 )
+from ._variables import check_variable_names, variable
 from ._watch import AsyncWatch
 
 AnyMirror = TypeVar("AnyMirror", bound=BaseMirror)
 _PAGE_KEYS_MAX = 1000
-
-
-def _setting(name: str) -> str | None:
-    return os.environ.get("HOLDFAST_" + name, "").rstrip(" \t\r\n") or None
 
 
 class BaseClient:
@@ -76,10 +72,11 @@ class BaseClient:
         timeout: seconds for a call, with all its pages and retries.
         insecure_token: allows a token over plain HTTP to other machines.
         """
-        secret = Token(_setting("TOKEN") if token is None else token, _setting("TOKEN_FILE"))
-        tls = Certificates(cacert or _setting("CACERT"), cert or _setting("CERT"), key or _setting("KEY"))
+        check_variable_names()
+        secret = Token(variable("TOKEN") if token is None else token, variable("TOKEN_FILE"))
+        tls = Certificates(cacert or variable("CACERT"), cert or variable("CERT"), key or variable("KEY"))
         if endpoints is None:
-            endpoints = _setting("ENDPOINTS") or "localhost:8001,8002,8003"
+            endpoints = variable("ENDPOINTS") or "localhost:8001,8002,8003"
         nodes = Nodes(endpoints, "https" if tls.are_given else "http", bool(secret.text) and not insecure_token)
         self._callers = {this_process(): Caller(self._io(), nodes, tls, secret, seconds(timeout))}
 

@@ -25,8 +25,10 @@ def _readable(option: str, path: str | None) -> str | None:
 
 def _read_token(path: str) -> str:
     """The first line that is neither blank nor a comment, so a node's file of root tokens works too."""
-    lines = (line.lstrip() for line in read_lines(path))
-    return next((line for line in lines if line and not line.startswith("#")), "")
+    for number, line in enumerate(map(str.lstrip, read_lines(path)), 1):
+        if line and not line.startswith("#"):
+            return visible_ascii(f"token at {path}:{number}", line)
+    return ""
 
 
 def _read_authorities(path: str) -> str:
