@@ -102,6 +102,8 @@ static bool read_keys(const char *path, const char *scope, struct cluster_keys *
     OPENSSL_cleanse(text, sizeof text);
     if (good && out->n > 0)
         return true;
+    if (good)
+        return reject(why, "%.300s holds no cluster key; make one: holdfast keygen FILE", path);
     return reject(why,
                   "%.300s is not a cluster key file (line %zu): expected one or two lines that "
                   "begin with %s; make a new one: holdfast keygen FILE",

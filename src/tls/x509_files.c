@@ -26,23 +26,24 @@ static BIO *bio_of(const char *text)
 }
 
 /* Parses each block of `text` with `add`.  Returns the line of the first damaged one, or 0. */
-static size_t parse_blocks(const char *text, bool (*add)(BIO *block, void *stack), void *stack)
+static size_t parse_blocks(const char *text, bool (*add)(BIO *block, size_t line, void *stack),
+                           void *stack)
 {
     BIO *bio = bio_of(text);
-    const char *block = text, *end = text + strlen(text);
-    while (block < end && add(bio, stack))
-        block = end - BIO_pending(bio);
+    const char *end = text + strlen(text);
+    size_t line = 1;
+    bool ok = true;
+    while (ok && BIO_pending(bio) > 0) {
+        for (const char *block = end - BIO_pending(bio); text < block || *text == '\n'; text++)
+            line += *text == '\n';
+        ok = add(bio, line, stack);
+    }
     BIO_free(bio);
     ERR_clear_error();
-    if (block == end)
-        return 0;
-    size_t line = 1;
-    for (; text < block || *text == '\n'; text++)
-        line += *text == '\n';
-    return line;
+    return ok ? 0 : line;
 }
 
-static bool add_certificate(BIO *block, void *stack)
+static bool add_certificate(BIO *block, size_t, void *stack)
 {
     X509 *certificate = PEM_read_bio_X509_AUX(block, NULL, NULL, no_passphrase);
     require_memory(certificate == NULL || sk_X509_push((STACK_OF(X509) *)stack, certificate) > 0);
@@ -83,9 +84,19 @@ static bool push_list(X509_CRL *list, STACK_OF(X509_CRL) *lists)
     return list != NULL;
 }
 
-static bool add_list(BIO *block, void *stack)
+static bool add_list(BIO *block, size_t line, void *stack)
 {
-    return push_list(PEM_read_bio_X509_CRL(block, NULL, NULL, no_passphrase), stack);
+    X509_CRL *list = PEM_read_bio_X509_CRL(block, NULL, NULL, no_passphrase);
+    /* A list has no other place for an application's data, and OpenSSL's own method uses none. */
+    if (list != NULL)
+        X509_CRL_set_meth_data(list, (void *)line); /* NOLINT(performance-no-int-to-ptr) */
+    return push_list(list, stack);
+}
+
+size_t x509_line_of_list(X509_CRL *list)
+{
+    size_t line = (size_t)X509_CRL_get_meth_data(list);
+    return line > 0 ? line : 1;
 }
 
 static bool parse_list_blocks(const char *path, const char *text, STACK_OF(X509_CRL) *lists,
@@ -164,8 +175,11 @@ EVP_PKEY *x509_read_key(const char *path,
         BIO *bio = bio_of(text);
         key = PEM_read_bio_PrivateKey(bio, NULL, NULL, no_passphrase);
         BIO_free(bio);
+        ERR_clear_error();
         if (key == NULL)
-            tls_reject(why, "cannot read the key", path);
+            error_text_set(why,
+                           "%.300s:%zu: cannot read the key; it is damaged, or of an unknown kind",
+                           path, strspn(text, "\n") + 1);
     }
     OPENSSL_cleanse(text, KEY_FILE_MAX + 1);
     free(text);

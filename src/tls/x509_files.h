@@ -14,6 +14,8 @@
 STACK_OF(X509) *x509_read_certificates(const char *path, struct error_text *why);
 /* Returns at least one list.  The file is PEM, or one list in DER, as authorities publish them. */
 STACK_OF(X509_CRL) *x509_read_lists(const char *path, struct error_text *why);
+/* Returns the line at which a list begins in its file. */
+size_t x509_line_of_list(X509_CRL *list);
 /* Like x509_read_certificates, but also adds the file's readable revocation lists to `lists`, even
  * if it fails. */
 STACK_OF(X509) *x509_read_authorities(const char *path, STACK_OF(X509_CRL) *lists,

@@ -64,8 +64,8 @@ static int add_to(const char *path, const char *key)
     size_t number = 0;
     const char *first = secret_file_next(&(char *){ old }, &number);
     if (first == NULL || !slice_has_prefix(slice_text(first), slice_text(CLUSTER_KEY_PREFIX)))
-        return usage_error("%s holds no cluster key; create one with: holdfast keygen NEWFILE",
-                           path);
+        return usage_error("%s:%zu holds no cluster key; create one with: holdfast keygen NEWFILE",
+                           path, first != NULL ? number : 1);
     int length = snprintf(both, sizeof both, "%s%s\n", key, first);
     if (!file_write_whole(path, both, (size_t)length, 0600, true, &why))
         return usage_error("%s", why.text);

@@ -1,9 +1,12 @@
 /* pem.c - checks the framing of a PEM file, and selects its blocks of one kind. */
 #include <base/encoding/pem.h>
 
+#include <base/encoding/base64.h>
 #include <base/encoding/text.h>
 #include <base/os/text_file.h>
+#include <base/slice.h>
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,6 +35,8 @@ struct selection {
     size_t begin_line; /* Where the current block began, or 0 between blocks. */
     char label[LABEL_MAX];
     bool is_selected;
+    size_t digits; /* Of the current block's base64, which begins with `head`. */
+    char head[8];
 };
 
 static bool ends_with(const char *text, const char *end)
@@ -67,11 +72,39 @@ static bool begin_block(struct selection *s, struct error_text *why)
                       "-out converted.crt",
                       s->path, s->line, SHELL_PATH(s->path));
     s->begin_line = s->line;
+    s->digits = 0;
     /* The label may have a prefix, as in TRUSTED CERTIFICATE and EC PRIVATE KEY. */
     s->is_selected = ends_with(s->label, kinds[s->kind].label);
     for (; s->is_selected && s->lines_written + 1 < s->line; s->lines_written++)
         *s->out++ = '\n';
     return true;
+}
+
+static void count_digits(struct selection *s, const char *line)
+{
+    for (; *line != '\0'; line++) {
+        bool is_digit = isalnum((unsigned char)*line) || *line == '+' || *line == '/';
+        if (is_digit && s->digits < sizeof s->head)
+            s->head[s->digits] = *line;
+        s->digits += is_digit;
+    }
+}
+
+/* Returns true if the block is shorter than its DER sequence says, as after a lost line.  libcurl
+ * would not say which block it cannot read. */
+static bool has_lost_bytes(const struct selection *s)
+{
+    enum { SEQUENCE = 0x30, LONG_FORM = 0x80 };
+    unsigned char head[BASE64_DECODED_MAX(sizeof s->head)];
+    size_t size;
+    if (s->digits < sizeof s->head ||
+        !base64_decode(BASE64_STANDARD, slice_of(s->head, sizeof s->head), head, &size) ||
+        head[0] != SEQUENCE)
+        return false;
+    size_t length = head[1] < LONG_FORM ? head[1] : 0, at = 2;
+    for (; at < size && at - 2 + LONG_FORM < head[1]; at++)
+        length = length << 8 | head[at];
+    return s->digits * 3 / 4 < at + length;
 }
 
 static bool take_line(struct selection *s, const char *line, struct error_text *why)
@@ -90,21 +123,27 @@ static bool take_line(struct selection *s, const char *line, struct error_text *
                           s->path, s->line, label);
         if (strcmp(label, s->label) != 0)
             return refuse_incomplete(s, why);
+        if (s->is_selected && has_lost_bytes(s))
+            return reject(why, "%.300s:%zu: this %s is damaged; get the file again", s->path,
+                          s->begin_line, kinds[s->kind].noun);
         s->begin_line = 0;
     } else if (read_label(line, BEGIN, label)) {
         return refuse_incomplete(s, why);
     } else if (has_boundary) {
         return reject(why, "%.300s:%zu: BEGIN and END must each be alone on a line, not indented",
                       s->path, s->line);
+    } else if (s->kind == PEM_CERTIFICATES || s->kind == PEM_KEY) {
+        /* Not for revocation lists: those before a damaged one must still reach their parser. */
+        count_digits(s, line);
     }
     if (!s->is_selected)
         return true;
     if (s->kind == PEM_KEY && (strcmp(line, BEGIN "ENCRYPTED PRIVATE KEY" DASHES) == 0 ||
                                strcmp(line, "Proc-Type: 4,ENCRYPTED") == 0))
         return reject(why,
-                      "the key %.200s needs a passphrase; to remove it: openssl pkey -in %s -out "
-                      "plain.key",
-                      s->path, SHELL_PATH(s->path));
+                      "%.200s:%zu: this key needs a passphrase; to remove it: openssl pkey -in %s "
+                      "-out plain.key",
+                      s->path, s->begin_line, SHELL_PATH(s->path));
     size_t size = strlen(line);
     memmove(s->out, line, size);
     s->out += size;
