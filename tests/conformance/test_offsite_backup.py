@@ -3,6 +3,9 @@
 SeaweedFS, in encrypted form.  After the cluster and the backup's folder are lost, the guide's commands restore the
 cluster from there.  No accident in the backup's folder makes the scripts destroy the last good copy."""
 
+import contextlib
+import http.client
+import http.server
 import json
 import os
 import pathlib
@@ -161,6 +164,51 @@ class OffsiteBackup(unittest.TestCase):
         cluster.wait_ready()
         self.assertEqual((db.get("count").value, db.get("last").value), (count, SECRET.encode()))
         print(f"RESULT: restored {int(count) + 3} writes from an encrypted copy on S3")
+
+
+class BucketGuard(http.server.BaseHTTPRequestHandler):
+    """Passes requests on to the S3 server at `server.s3_port`, but refuses to create a bucket."""
+
+    def relay(self):
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        if self.command == "PUT" and "/" not in self.path.partition("?")[0].strip("/"):
+            self.send_error(403)
+            return
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.server.s3_port)) as s3:
+            s3.request(self.command, self.path, body, dict(self.headers))
+            response = s3.getresponse()
+            self.send_response_only(response.status)
+            for name, value in response.getheaders():
+                if name != "Transfer-Encoding":
+                    self.send_header(name, value)
+            self.end_headers()
+            self.wfile.write(response.read())
+
+    do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = relay
+
+
+@unittest.skipUnless(shutil.which("rclone"), "rclone is not installed")
+class LimitedCredentials(unittest.TestCase):
+    def test_no_command_needs_to_create_an_existing_bucket(self):
+        cluster = self.enterContext(Cluster(1, environment=PATIENT))
+        node, top, port = cluster.wait_ready(), pathlib.Path(cluster.directory), cluster.ports.take()
+        (top / "s3/holdfast").mkdir(parents=True)
+        s3 = self.enterContext(subprocess.Popen(["rclone", "serve", "s3", f"--addr=127.0.0.1:{port}", top / "s3"]))
+        self.addCleanup(s3.kill)
+        wait_for("the S3 server answers", lambda: subprocess.call(["curl", "-so/dev/null", f"127.0.0.1:{port}"]) == 0)
+        guard = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), BucketGuard))
+        guard.s3_port = port
+        threading.Thread(target=guard.serve_forever).start()
+        self.addCleanup(guard.shutdown)
+        with Follower(top / "backup", [node]) as follower:
+            follower.wait_following()
+            follower.wait_saved(ask(node, "PUT", "/kv/precious", {"value": ""}).json()["revision"])
+            follower.stop()
+        url = f"http://127.0.0.1:{guard.server_port}"
+        settings = {"S3_URL": url, "S3_KEY": "key", "S3_SECRET": "secret", "BACKUP_PASSWORD": "word"}
+        for script in SET_UP, COPY, PRUNE, FETCH:
+            self.assertTrue(run_script(top, script, settings), script)
+        self.assertIn(b"precious", exported(top / "fetched"))
 
 
 @unittest.skipUnless(shutil.which("rclone"), "rclone is not installed")
