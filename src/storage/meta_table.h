@@ -36,8 +36,8 @@ struct meta_put {
  * new cluster stops serving.  This row of the log's `meta` table then holds the raft address of a
  * member of the new cluster.  The row is emptied if the node resumes serving. */
 #define SUPERSEDED_ROW "superseded"
-/* This row of the log's `meta` table names an entry that the continuous backup had, and this node
- * lacked while it had no leader: "CLUSTER TERM INDEX", with the cluster's id in hexadecimal. */
+/* This row of the log's `meta` table names an entry that the continuous backup has, and the time up
+ * to which it is complete: "CLUSTER TERM INDEX TIME", with the cluster's id in hexadecimal. */
 #define BACKUP_END_ROW "backup_end"
 /* This row of the log's `meta` table has the text AUTH_ROW_ENABLED after `etcdctl auth enable`. */
 #define AUTH_ROW "auth"

@@ -9,10 +9,12 @@
 #include <node/shared/node_private.h>
 #include <raft/raft.h>
 
+/* Loads the saved entry, and node->backed_up_ms. */
 void backup_end_start(struct node *node);
 /* Returns the last entry that the backup has confirmed, or zeros. */
 struct raft_position backup_end_position(const struct node *node);
-/* Records that the backup has the entries up to `end`. */
-void backup_end_note(struct node *node, struct raft_position end);
+void backup_end_set(struct node *node, struct raft_position end);
+/* Saves the entry and node->backed_up_ms, if a restart would otherwise forget too much. */
+void backup_end_save(struct node *node);
 
 #endif

@@ -5,16 +5,21 @@
  * "the backup has every write up to 12:00:00".  At 12:00:05, the lag is then 5 seconds.
  *
  * The other members learn that time from status reports, so tracking the lag needs no entries in
- * the Raft log. */
+ * the Raft log.  Each node saves the time, so the lag of a dead backup goes on growing after a
+ * restart.  Silence never ends it: only a report that the backup has no entries does. */
 #ifndef NODE_HEALTH_BACKUP_LAG_H
 #define NODE_HEALTH_BACKUP_LAG_H
 
 #include <node/shared/node_private.h>
+#include <raft/raft.h>
 
 #include <stdint.h>
 
-/* Records that a backup has every write that was made before `time_ms`. */
-void backup_lag_note(struct node *node, uint64_t time_ms);
+/* Records that the backup has the entries up to `end`, and so every write that was made before
+ * `time_ms`.  An `end` of zeros says that the operator switched the backup off at that time. */
+void backup_lag_note(struct node *node, uint64_t time_ms, struct raft_position end);
+/* Call about once a second. */
+void backup_lag_check(struct node *node);
 /* Returns how far the continuous backup is behind: the current time minus the time up to which the
  * backup has every write.  0 means that there is no continuous backup, so a real lag of 0 is
  * returned as 1. */

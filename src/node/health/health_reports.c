@@ -107,8 +107,7 @@ void reports_on_report(struct node *node, raft_id from, const struct frame *fram
     peer->report = frame->report;
     peer->report_ms = node_now(node);
     if (frame->report.backed_up_ms != 0)
-        backup_lag_note(node, frame->report.backed_up_ms);
-    backup_end_note(node, frame->report.backup_end);
+        backup_lag_note(node, frame->report.backed_up_ms, frame->report.backup_end);
     bool is_for_this_or_next_term = frame->report.chosen_leader_term == node->term ||
                                     frame->report.chosen_leader_term == node->term + 1;
     if (is_for_this_or_next_term)
@@ -368,6 +367,7 @@ void reports_run(struct node *node)
     every_ms = (uint32_t)max_u64(every_ms, CHECK_MIN_MS);
     reports->check_ms = now_ms + every_ms;
     cluster_clock_check(node);
+    backup_lag_check(node);
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
     bool is_non_member = self < 0 && !node->modes.stateless && !node_is_witness(node);
     /* A non-member sends no status reports, unless it is campaigning.  (A node that is being

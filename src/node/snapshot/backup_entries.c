@@ -8,7 +8,6 @@
 #include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/slice.h>
-#include <node/health/backup_end.h>
 #include <node/health/backup_lag.h>
 #include <node/log/log_writer.h>
 #include <node/replication/cluster_clock.h>
@@ -87,6 +86,10 @@ enum err backup_entries_read(struct node *node, struct entries_op *op, uint64_t 
     raft_index applied = statemachine_applied(node->sm), first = raft_first_index(node->raft);
     raft_index after = op->has_after ? op->after : applied;
     op->block = block_header(node, after);
+    if (op->is_stored && after == 0) { /* The operator has switched the backup off. */
+        backup_lag_note(node, cluster_clock_now(node), (struct raft_position){ 0 });
+        return cluster_clock_is_known(node) ? OK : ERR_NO_LEADER;
+    }
     if (after > applied)
         return OK;
     if (after + 1 < first)
@@ -98,10 +101,9 @@ enum err backup_entries_read(struct node *node, struct entries_op *op, uint64_t 
     raft_index from = max_u64(after, first);
     if (from <= applied)
         log_writer_read(node, from, take_entry, &reading);
-    if (op->is_stored) {
-        backup_lag_note(node, reading.complete_ms);
-        backup_end_note(node, (struct raft_position){ after, raft_term_at(node->raft, after) });
-    }
+    if (op->is_stored)
+        backup_lag_note(node, reading.complete_ms,
+                        (struct raft_position){ after, raft_term_at(node->raft, after) });
     *work = saturating_sub(*work, WORK_SLICE - reading.work);
     return OK;
 }
