@@ -240,8 +240,8 @@ struct node_status {
      * scrub. */
     uint64_t scrubbed_ms;
     bool defragmenting;
-    uint64_t last_backup_ms; /* The wall-clock time of the last verified backup, or 0. */
-    /* How far the continuous backup lags behind, or 0 if no such backup is running. */
+    uint64_t last_backup_ms; /* The time of this cluster's last verified backup, or 0. */
+    /* How far the continuous backup lags behind, or 0 if there is none. */
     uint64_t backup_lag_ms;
     struct raft_position backup_end; /* The last entry that it has confirmed, or zeros. */
     uint64_t file_bytes;             /* The combined size of the log's and the state's files. */
@@ -294,7 +294,8 @@ struct node_status {
     bool snapshot_too_large; /* True if the node needs a snapshot, and has no space for it. */
     uint64_t largest_snapshot_bytes; /* The largest snapshot that would fit on this node's disk. */
     bool at_quota;
-    uint64_t quota; /* The limit on `data_bytes`, or 0 if there is none. */
+    uint64_t quota;     /* The limit on `data_bytes`, or 0 if there is none. */
+    uint64_t own_quota; /* This node's --quota, which becomes `quota` when it leads. */
     /* True while the node downloads a snapshot.  It has received `fetch_bytes` of the snapshot's
      * `fetch_size` bytes. */
     bool fetching;

@@ -103,6 +103,15 @@ static void witness_status(const struct node *node, struct node_status *out)
             note_witness_refusal(node, node->peers[i].report.mark.index, out);
 }
 
+/* A restored or recovered state still has the time of the earlier cluster's last backup.  If the
+ * founder's clock was ahead, the two times cannot be compared yet. */
+static uint64_t own_last_backup_ms(const struct node *node)
+{
+    uint64_t backup_ms = statemachine_last_backup_ms(node->sm);
+    uint64_t founded_ms = node->config.identity.lineage.founded_ms;
+    return backup_ms < founded_ms && founded_ms <= cluster_clock_now(node) ? 0 : backup_ms;
+}
+
 void node_status(const struct node *node, struct node_status *out)
 {
     uint64_t now_ms = node_now(node);
@@ -137,7 +146,8 @@ void node_status(const struct node *node, struct node_status *out)
         .stopping = node->modes.stopping,
         .unknown_entry = node->unknown.index,
         .defragmenting = defrag_is_running(node),
-        .last_backup_ms = statemachine_last_backup_ms(node->sm),
+        .own_quota = node->config.quota,
+        .last_backup_ms = own_last_backup_ms(node),
         .backup_lag_ms = backup_lag_ms(node),
         .backup_end = backup_end_position(node),
     };

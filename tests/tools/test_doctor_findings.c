@@ -232,6 +232,74 @@ TEST(a_node_that_refuses_its_status_is_not_blamed_on_the_network)
     expect(0, 1, "warning  n2: is running, but gives no status: rate limit exceeded");
 }
 
+static void expire_certificate(unsigned i)
+{
+    struct observed_node *node = &cluster.nodes[i];
+    *node =
+        (struct observed_node){ .why = "the certificate has expired", .tls_advice = "renew it" };
+    snprintf(node->url, sizeof node->url, "https://h:800%u", i + 1);
+}
+
+LOOP_TEST(an_expired_certificate_is_a_problem_whatever_the_role_and_the_leaders_view, 0, 6)
+{
+    const char *const roles[] = { "voter", "learner", "witness" };
+    expire_certificate(2);
+    strcpy(cluster.members[2].role, roles[_i / 2]);
+    cluster.members[2].health = _i % 2 ? HEALTH_DOWN : HEALTH_OK;
+    doctor_diagnose(&report, &cluster);
+    fflush(report.out);
+    ck_assert_msg(report.n[FINDING_PROBLEM] == 1 &&
+                      count_text("problem  n3: the certificate has expired") == 1 &&
+                      count_text("; renew it\n") == 1,
+                  "%s", text);
+}
+
+TEST(an_expired_certificate_at_an_endpoint_of_no_member_is_a_problem)
+{
+    expire_certificate(cluster.n_nodes++);
+    expect(1, 0, "problem  https://h:8004: the certificate has expired; renew it\n");
+}
+
+TEST(a_witness_that_gives_no_status_is_not_called_ok)
+{
+    refuse_status(2);
+    strcpy(cluster.members[2].role, "witness");
+    expect(0, 0, "note     n3: is running: another member hears from it; its alarms are unknown");
+}
+
+TEST(digests_that_could_not_be_compared_are_noted)
+{
+    for (unsigned i = 0; i < 3; i++)
+        cluster.nodes[i].applied += i;
+    expect(0, 0, "note     data: digests were not compared: no two nodes");
+}
+
+TEST(a_repair_is_still_reported_after_a_restart)
+{
+    cluster.nodes[1].repairs = 2;
+    expect(0, 0, "note     n2: has repaired its damaged state 2 times before its last start");
+}
+
+TEST(a_restored_cluster_without_a_backup_of_its_own_gets_a_warning)
+{
+    for (unsigned i = 0; i < 3; i++)
+        cluster.nodes[i].lineage.founded_ms = 1000;
+    expect(0, 1, "warning  backup: none is recorded since this cluster was restored");
+}
+
+TEST(a_quota_that_differs_between_nodes_is_a_warning_but_an_unknown_one_is_not)
+{
+    cluster.nodes[0].space.own_quota = UINT64_MAX;
+    cluster.nodes[1].space.own_quota = 1 << 20;
+    expect(0, 1, "warning  n3: its --quota is none, and that of n2 is 1.0 MiB");
+}
+
+TEST(a_root_token_without_a_login_is_a_problem)
+{
+    cluster.nodes[1].is_root_token_unused = true;
+    expect(1, 0, "problem  n2: has a root token, but requires no login");
+}
+
 TEST(a_node_that_refuses_its_status_counts_as_up_without_a_leader)
 {
     take_down(0);
@@ -446,6 +514,7 @@ TEST(a_node_left_in_the_old_cluster_after_recovery_is_reported)
     strcpy(cluster.nodes[1].id, "1"); /* ids do not distinguish clusters */
     cluster.n_nodes = 2;
     cluster.nodes[1].leader[0] = '\0';
+    cluster.nodes[0].last_backup_ms = 2;
     expect(1, 1,
            "problem  n2: still belongs to the old cluster old, which n1 left by a recovery or "
            "restore; "

@@ -348,6 +348,7 @@ static void write_space(struct json *out, const struct node_status *status)
     json_u64(out, "reusable_bytes", status->reusable_bytes);
     json_u64(out, "free_bytes", status->free_bytes);
     json_u64_or_null(out, "quota_bytes", status->quota > 0, status->quota);
+    json_u64_or_null(out, "own_quota_bytes", status->own_quota > 0, status->own_quota);
     if (status->space_low)
         json_text(out, "low", status->near_quota ? "quota" : "disk");
     else
@@ -441,6 +442,9 @@ static void status_done(struct call *call)
     write_space(&out, status);
     write_tls(&out, api, status->wall_ms);
     unprotected_calls_write(&out, call);
+    /* A witness has no state, so it does not know of `etcdctl auth enable`. */
+    json_bool(&out, "root_token_unused",
+              api->config.is_root_token_alone && !status->auth_enabled && !status->witness);
     info_write_alarms(&out, api, status);
     write_limits_reached(&out);
     if (status->pinned_by != 0)

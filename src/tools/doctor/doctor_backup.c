@@ -204,9 +204,11 @@ static enum err describe_newest(void *arg, struct statemachine *sm, uint64_t rev
 static void check_age(struct report *report, uint64_t current_ms, uint64_t max_age_ms)
 {
     const uint64_t now_ms = clock_wall_ms();
-    if (max_age_ms == 0 || current_ms == 0)
+    if (max_age_ms == 0)
         return;
-    if (saturating_sub(now_ms, current_ms) > max_age_ms)
+    if (current_ms == 0)
+        noted(report, "age", "", "is unknown, because the backup has no time");
+    else if (saturating_sub(now_ms, current_ms) > max_age_ms)
         problem(report, "age",
                 "check the job that makes or copies this backup, or accept it with --max-age=0",
                 "the newest moment, %s, is older than --max-age", TIME_TEXT(current_ms));

@@ -93,7 +93,7 @@ void doctor_check_clients(struct report *report, struct holdfast *db, const char
         doctor_diagnose_clients(report, result->json);
     else if (result->error == HOLDFAST_FORBIDDEN)
         noted(report, "clients", "use a token with the permission admin:operate", "not checked");
-    else if (strcmp(result->code, "no_route") != 0) /* Other findings name a node that is old. */
+    else
         noted(report, "clients", "", "not checked: %s", result->message);
     holdfast_result_free(result);
 }

@@ -104,6 +104,8 @@ static void read_space(const cJSON *json, struct observed_space *out)
     out->reusable = number(json, "reusable_bytes");
     out->free = number(json, "free_bytes");
     out->quota = number(json, "quota_bytes");
+    out->own_quota = tree_number(json, "own_quota_bytes",
+                                 cJSON_HasObjectItem(json, "own_quota_bytes") ? 0 : UINT64_MAX);
     out->largest_snapshot = number(json, "largest_snapshot_bytes");
     tree_copy_text(json, "low", out->low, sizeof out->low);
     tree_copy_text(json, "cause", out->cause, sizeof out->cause);
@@ -143,6 +145,7 @@ static void read_protections(const cJSON *status, struct observed_node *out)
     out->peer_tls_is_optional = read_optional(optional, "peer-tls").is_optional;
     out->client_tls = read_optional(optional, "client-tls");
     out->auth = read_optional(optional, "auth");
+    out->is_root_token_unused = tree_is_true(status, "root_token_unused");
 }
 
 bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_t after_ms,
@@ -189,11 +192,12 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     out->stopping = tree_is_true(json, "stopping");
     out->receiving = tree_is_true(json, "receiving");
     out->repaired = tree_is_true(json, "repaired_since_start");
+    out->repairs = tree_number(json, "repairs", 0);
     out->compacted_early = tree_is_true(json, "compacted_early");
     read_waiting_for(tree_get(json, "waiting_for"), out);
     out->fetching = cJSON_IsObject(tree_get(json, "snapshot_fetch"));
-    uint64_t wall_ms = number(json, "time_ms"), cluster_ms = number(json, "cluster_time_ms");
-    out->time_ms = cluster_ms != UINT64_MAX ? cluster_ms : wall_ms;
+    uint64_t wall_ms = number(json, "time_ms");
+    out->time_ms = number(json, "cluster_time_ms");
     out->last_backup_ms = number(json, "last_backup_at_ms");
     out->backup_lag_ms = number(json, "backup_lag_ms");
     out->backup_end.index = tree_number(json, "backup_last_index", 0);
@@ -305,6 +309,8 @@ static void add_node(const struct visit *visit, const struct holdfast_result *in
         snprintf(node.why, sizeof node.why, "%s", result->message);
     else if (!doctor_read_status(result->json, visit->asked_ms, visit->answered_ms, &node))
         snprintf(node.why, sizeof node.why, "the response is not from Holdfast");
+    if (result->error == HOLDFAST_UNTRUSTED)
+        snprintf(node.tls_advice, sizeof node.tls_advice, "%s", result->hint);
     if (node.is_refusing && out->refused[0] == '\0') {
         snprintf(out->refused, sizeof out->refused, "%s: %s", visit_address(visit),
                  result->message);
@@ -565,6 +571,8 @@ static void check_clients(struct report *report, struct holdfast *db,
             return;
         }
     }
+    if (cluster->from_leader)
+        noted(report, "clients", "", "not checked: the leader gives no status here");
 }
 
 static bool any_responds(const struct observed_cluster *cluster)

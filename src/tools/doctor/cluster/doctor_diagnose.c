@@ -58,13 +58,24 @@ static bool is_its_address(const struct observed_node *node, const struct observ
     return host != NULL && strcmp(host + strlen("://"), member->http_addr) == 0;
 }
 
-/* Returns the process that cannot serve and has said why at the address of `member`, or NULL. */
+static bool fails_tls(const struct observed_node *node)
+{
+    return node->tls_advice[0] != '\0';
+}
+
+/* Returns true if a process is at the node's address, and `why` says why it gives no status. */
+static bool is_unready(const struct observed_node *node)
+{
+    return node->is_refusing || node->phase != PHASE_NONE || fails_tls(node);
+}
+
+/* Returns the unready process at the address of `member`, or NULL. */
 static const struct observed_node *unready_process_of(const struct observed_cluster *cluster,
                                                       const struct observed_member *member)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         const struct observed_node *node = &cluster->nodes[i];
-        if ((node->is_refusing || node->phase != PHASE_NONE) && is_its_address(node, member))
+        if (is_unready(node) && is_its_address(node, member))
             return node;
     }
     return NULL;
@@ -408,10 +419,16 @@ static void report_missing_status(struct report *report, const struct observed_c
         warning(report, name, "try again, or use the token in its --root-token-file",
                 "is running, but gives no status: %s", unready->why);
     else if (!cluster->from_leader || is_healthy_witness)
-        passed(report, name, "is running: another member hears from it");
+        noted(report, name,
+              is_healthy_witness && unready != NULL
+                  ? "to see them, use the token in its --root-token-file"
+                  : "",
+              "is running: another member hears from it; its alarms are unknown");
     else
         warning(report, name, "check its HTTP address and the network path to it",
-                "the leader can reach it, but from here it does not answer at %s", at);
+                "the leader can reach it, but from here it does not answer at %s, so its alarms "
+                "are unknown",
+                at);
 }
 
 static void check_member(struct report *report, const struct observed_cluster *cluster,
@@ -436,7 +453,10 @@ static void check_member(struct report *report, const struct observed_cluster *c
     check_one_way(report, cluster, member);
     if (check_links(report, cluster, member, node != NULL) && node != NULL)
         return;
-    if (!reachable && !doctor_is_voter(member)) {
+    if (node == NULL && unready != NULL && fails_tls(unready)) {
+        problem(report, name, unready->tls_advice, "%s%s", unready->why,
+                cluster->from_leader && !reachable ? ", and the leader cannot reach it" : "");
+    } else if (!reachable && !doctor_is_voter(member)) {
         snprintf(advice, sizeof advice, "start it, or remove it: holdfast member remove %s",
                  doctor_member_argument(cluster, member));
         warning(report, name, advice, "is a learner that %s",
@@ -497,7 +517,9 @@ static void check_non_members(struct report *report, const struct observed_clust
                  join_address(cluster, NULL));
         if (node->responds)
             warning(report, node_label(node), advice, "is no longer a member of its cluster");
-        else if (node->is_refusing || node->phase != PHASE_NONE)
+        else if (fails_tls(node)) /* It may be a proxy, or another name of a member. */
+            problem(report, node->url, node->tls_advice, "%s", node->why);
+        else if (is_unready(node))
             noted(report, node->url, "", "not a member's HTTP address, and gives no status: %s",
                   node->why);
         else
@@ -767,8 +789,11 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
 static void check_digests(struct report *report, const struct observed_cluster *cluster)
 {
     unsigned pairs_compared = 0;
+    unsigned n_digests = 0;
     bool is_hidden = false;
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        n_digests +=
+            doctor_in_cluster(cluster, &cluster->nodes[i]) && cluster->nodes[i].digest[0] != '\0';
         is_hidden |= cluster->nodes[i].responds && !cluster->nodes[i].witness &&
                      cluster->nodes[i].digest[0] == '\0';
         for (uint32_t j = 0; j < i; j++) {
@@ -792,10 +817,13 @@ static void check_digests(struct report *report, const struct observed_cluster *
     else if (is_hidden)
         noted(report, "data", "",
               "digests were not compared: that needs the permission admin:backup");
+    else if (pairs_compared == 0 && n_digests > 1)
+        noted(report, "data", "", "digests were not compared: no two nodes were at the same entry");
 }
 
 /* Warns if the last backup is old.  A cluster without any backup gets only a note, because it may
- * be a test cluster, or be backed up by other means. */
+ * be a test cluster, or be backed up by other means.  But one that was restored or recovered has
+ * data that somebody wants to keep, and its backup job may not have followed it. */
 static void check_backup(struct report *report, const struct observed_cluster *cluster)
 {
     const struct observed_node *newest = NULL;
@@ -809,9 +837,13 @@ static void check_backup(struct report *report, const struct observed_cluster *c
             newest = node;
     }
     if (newest == NULL) {
-        if (has_data_node)
-            noted(report, "backup", "make one with: holdfast backup DIRECTORY --keep=7",
-                  "none is recorded yet");
+        const char *advice = "make one with: holdfast backup DIRECTORY --keep=7";
+        if (has_data_node && lineage_of(cluster).founded_ms != 0)
+            warning(report, "backup", advice,
+                    "none is recorded since this cluster was restored or recovered, at %s",
+                    TIME_TEXT(lineage_of(cluster).founded_ms));
+        else if (has_data_node)
+            noted(report, "backup", advice, "none is recorded yet");
         return;
     }
     uint64_t hours = saturating_sub(newest->time_ms, newest->last_backup_ms) / HOUR_MS;
@@ -835,9 +867,11 @@ static void check_backup_lag(struct report *report, const struct observed_cluste
     if (lag_ms == UINT64_MAX)
         return;
     if (lag_ms > BACKUP_LAG_MAX_MS)
-        warning(report, "backup",
-                "check that holdfast backup --follow is running, and that its disk has space",
-                "the continuous backup lags by %s", DURATION_TEXT(lag_ms * 1000));
+        warning(
+            report, "backup",
+            "check that holdfast backup --follow is running, and that its disk has space; if you "
+            "have switched it off for good, see \"Switch it off\" in docs/operations/backup.md",
+            "the continuous backup lags by %s", DURATION_TEXT(lag_ms * 1000));
     else
         passed(report, "backup", "the continuous backup lags by %s", DURATION_TEXT(lag_ms * 1000));
 }

@@ -4,6 +4,7 @@
 
 #include <base/encoding/text.h>
 #include <base/overload.h>
+#include <tools/doctor/cluster/doctor_identity.h>
 #include <tools/doctor/cluster/doctor_space.h>
 #include <tools/doctor/cluster/doctor_split.h>
 
@@ -110,8 +111,12 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
 static void check_events(struct report *report, const struct observed_node *node)
 {
     if (node->repaired)
-        warning(report, node_label(node), "check its disk and memory; a restart ends this warning",
+        warning(report, node_label(node), "check its disk and memory",
                 "has repaired its damaged state since it was started");
+    else if (node->repairs > 0)
+        noted(report, node_label(node), "if that recurs, replace its disk or memory",
+              "has repaired its damaged state %s before its last start",
+              COUNTED(node->repairs, "time"));
     if (node->stopping)
         warning(report, node_label(node), "", "is stopping");
 }
@@ -173,6 +178,26 @@ static void check_versions(struct report *report, const struct observed_cluster 
         if (strcmp(node->version, first->version) != 0)
             warning(report, node_label(node), "finish the upgrade", "runs version %s, %s runs %s",
                     node->version, node_label(first), first->version);
+    }
+}
+
+static void check_own_quotas(struct report *report, const struct observed_cluster *cluster)
+{
+    const struct observed_node *first = NULL;
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        uint64_t quota = node->space.own_quota;
+        if (!doctor_in_cluster(cluster, node) || node->witness || quota == UINT64_MAX)
+            continue;
+        if (first == NULL)
+            first = node;
+        uint64_t other = first->space.own_quota;
+        if (quota != other)
+            warning(report, node_label(node),
+                    "give all nodes the same quota, then: holdfast reload",
+                    "its --quota is %s, and that of %s is %s: the limit changes with the leader",
+                    quota > 0 ? SIZE_TEXT(quota) : "none", node_label(first),
+                    other > 0 ? SIZE_TEXT(other) : "none");
     }
 }
 
@@ -239,6 +264,15 @@ static void check_optional(struct report *report, const struct observed_node *no
     warning(report, node_label(node), advice, "accepts requests without %s: %s", what, seen);
 }
 
+static void check_root_token(struct report *report, const struct observed_node *node)
+{
+    if (node->is_root_token_unused)
+        problem(report, node_label(node),
+                "restart all nodes with --auth --optional=auth, and then without --optional; or, "
+                "if the cluster is meant to be open, remove --root-token-file",
+                "has a root token, but requires no login: all clients have full access");
+}
+
 void doctor_check_nodes(struct report *report, const struct observed_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
@@ -249,6 +283,7 @@ void doctor_check_nodes(struct report *report, const struct observed_cluster *cl
         check_events(report, node);
         doctor_check_space(report, cluster, node);
         check_limits(report, node);
+        check_root_token(report, node);
         check_optional_peer_tls(report, cluster, node);
         check_optional(report, node, &node->client_tls, "client-tls", "TLS");
         check_optional(report, node, &node->auth, "auth", "a credential");
@@ -274,5 +309,6 @@ void doctor_compare_nodes(struct report *report, const struct observed_cluster *
     check_disks(report, cluster);
     check_clocks(report, cluster);
     check_versions(report, cluster);
+    check_own_quotas(report, cluster);
     check_upgrade(report, cluster);
 }

@@ -55,6 +55,8 @@ void doctor_check_quotas(struct report *report, struct holdfast *db)
     struct holdfast_result *result = holdfast_document(db, "/quotas?consistency=stale", NULL);
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
     const cJSON *quota;
+    if (result->error != HOLDFAST_OK)
+        noted(report, "quota", "", "not checked: %s", result->message);
     cJSON_ArrayForEach(quota, tree_get(json, "quotas"))
     {
         quota_row_read(quota, "prefix", &row);

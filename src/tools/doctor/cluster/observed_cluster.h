@@ -36,6 +36,8 @@ struct observed_space {
     bool known; /* False if the node has not reported its space. */
     /* All of these are in bytes.  `quota` is UINT64_MAX if the node has no quota. */
     uint64_t data, history, reusable, free, quota;
+    /* The node's own --quota: 0 for none, and UINT64_MAX if it is unknown, as on release 0.3.0. */
+    uint64_t own_quota;
     /* If the node needs a snapshot and has no space for it, this is the size of the largest
      * snapshot that would fit.  Otherwise it is UINT64_MAX. */
     uint64_t largest_snapshot;
@@ -88,6 +90,8 @@ struct observed_node {
     bool is_unrelated;
     char why[HOLDFAST_MESSAGE_MAX]; /* The error message, if the node does not respond. */
     bool is_refusing; /* True if that error shows a running node that cannot serve now. */
+    /* If the node and doctor could not agree on TLS, the remedy.  Otherwise "". */
+    char tls_advice[HOLDFAST_MESSAGE_MAX];
     /* If a process answers without a running node, its phase (server/stand_in.h). */
     enum stand_in_phase phase;
     char id[20], name[NODE_NAME_MAX + 1], cluster[20], state[16], leader[20], digest[20],
@@ -134,7 +138,7 @@ struct observed_node {
     uint64_t backup_lag_ms;
     struct raft_position backup_end; /* The last entry that it has confirmed, or zeros. */
     struct observed_space space;
-    bool lacks_peer_tls, peer_tls_is_optional;
+    bool lacks_peer_tls, peer_tls_is_optional, is_root_token_unused;
     struct observed_optional client_tls, auth;
     enum anonymous_access anonymous;
 
@@ -152,7 +156,8 @@ struct observed_node {
     /* `fetching` is true while the node fetches a snapshot, and `receiving` while a large message
      * is arriving from another member. */
     bool stopping, fetching, receiving;
-    bool repaired; /* True if the node has repaired a damaged state since it started. */
+    bool repaired;    /* True if the node has repaired a damaged state since it started. */
+    uint64_t repairs; /* How often it has ever done so, or 0. */
     /* True if the node has recently compacted old revisions for lack of space. */
     bool compacted_early;
     /* True while the cluster has not formed, and the node waits for the other initial members. */
