@@ -154,7 +154,7 @@ static bool has_branch_that_only_deletes(const struct command *command)
  *     that only deletes.  If it takes the other branch, the put is checked when it is applied. */
 uint64_t statemachine_expected_charge(const struct statemachine *sm, const struct command *command)
 {
-    if (statemachine_has_result(sm, command->as, command->idempotency.key) ||
+    if (statemachine_has_result(sm, statemachine_write_name(command)) ||
         has_branch_that_only_deletes(command))
         return 0;
     return growth_of(command).charge;

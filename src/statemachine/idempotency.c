@@ -6,6 +6,10 @@
  * or its client acknowledges it.  A result is never evicted to free memory.  New commands are
  * refused instead.
  *
+ * A result belongs to the identity that has made the write.  From cluster version 4, the rest of
+ * its team can repeat a write to keys too, as a second worker or a rotated token does.  The row
+ * records the team, because the first token may be gone by then.
+ *
  * Large results have a memory budget of their own, so that they cannot crowd out the small ones.
  *
  * Windows are measured by a clock that is part of the replicated state.  The clock advances by the
@@ -20,6 +24,7 @@
 #include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/budget.h>
+#include <base/encoding/lock_key.h>
 #include <base/limits.h>
 #include <base/panic.h>
 #include <base/rb_tree.h>
@@ -30,9 +35,12 @@
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/work.h>
 #include <statemachine/statemachine.h>
+#include <statemachine/statemachine_auth.h>
+#include <statemachine/statemachine_members.h>
 #include <statemachine/statemachine_private.h>
 #include <storage/row_charge.h>
 #include <storage/state_store.h>
+#include <wire/cluster_version.h>
 #include <wire/command/command_header.h>
 #include <wire/command/command_idempotency.h>
 #include <wire/command/command_program.h>
@@ -43,11 +51,12 @@ enum { TICK_MS = 1000, EXPIRED_PER_ENTRY = 64, EXPIRED_PER_COMPACTION = 8192 };
 
 struct saved_result {
     RB_ENTRY(saved_result) by_key, by_end;
-    uint64_t owner, end_ms;
+    uint64_t owner, team, fingerprint, end_ms;
     struct blob *row;
     /* True if the `value` fields in the saved result total more than IDEMPOTENCY_SMALL_DATA_MAX
      * bytes (see is_large()). */
     bool is_large;
+    bool is_refusal; /* A lack of permission says nothing about what another identity may do. */
     uint8_t key_size;
     unsigned char key[IDEMPOTENCY_ROW_KEY_MAX];
 };
@@ -77,6 +86,19 @@ static int compare_keys(const struct saved_result *a, const struct saved_result 
     return slice_compare(key_of(a), key_of(b));
 }
 
+static struct slice chosen_key_of(const struct saved_result *saved_result)
+{
+    enum { OWNER_END = IDEMPOTENCY_ROW_KEY_MAX - IDEMPOTENCY_KEY_MAX };
+    return slice_of(saved_result->key + OWNER_END, saved_result->key_size - OWNER_END);
+}
+
+/* Keeps the results of all identities for one idempotency key together. */
+static int compare_chosen_keys(const struct saved_result *a, const struct saved_result *b)
+{
+    int order = slice_compare(chosen_key_of(a), chosen_key_of(b));
+    return order != 0 ? order : compare_keys(a, b);
+}
+
 static int compare_ends(const struct saved_result *a, const struct saved_result *b)
 {
     if (a->end_ms != b->end_ms)
@@ -84,7 +106,7 @@ static int compare_ends(const struct saved_result *a, const struct saved_result 
     return compare_keys(a, b);
 }
 
-RB_GENERATE_PRIVATE(results_by_key, saved_result, by_key, compare_keys)
+RB_GENERATE_PRIVATE(results_by_key, saved_result, by_key, compare_chosen_keys)
 RB_GENERATE_PRIVATE(results_by_end, saved_result, by_end, compare_ends)
 
 /* ---- the clock by which stored results expire */
@@ -165,9 +187,12 @@ static struct saved_result *saved_result_new(const struct idempotency_row *row,
 {
     struct saved_result *saved_result = memory_new(sizeof *saved_result);
     saved_result->is_large = is_large(result);
+    saved_result->is_refusal = result->err == ERR_FORBIDDEN;
     saved_result->key_size =
         (uint8_t)idempotency_row_key(row->owner, row->key, saved_result->key).size;
     saved_result->owner = row->owner;
+    saved_result->team = row->team;
+    saved_result->fingerprint = row->fingerprint;
     saved_result->end_ms = row->since_ms + row->window_ms;
     saved_result->row = idempotency_row_encode(row);
     return saved_result;
@@ -215,6 +240,78 @@ static void drop(struct statemachine *sm, struct saved_result *saved_result)
     forget(sm->saved_results, saved_result);
 }
 
+/* ---- which stored result a write repeats */
+
+/* Recognizes the transaction of DELETE /locks/{lock}: "if the key exists, delete it". */
+static bool releases_lock(const struct command *command)
+{
+    const struct kv_op *ops = command->ops;
+    return command->n == 3 && ops[0].type == KV_GUARD && ops[0].aspect == ASPECT_EXISTS &&
+           ops[1].type == KV_DELETE && slice_equal(ops[0].key, ops[1].key) &&
+           lock_key_is_unambiguous(ops[1].key);
+}
+
+/* Two workers that got one result would both hold its job, lease or lock.  A request for a lock
+ * has its idempotency key in the grant of its lease. */
+static bool is_for_team(const struct command *command)
+{
+    for (uint32_t i = 0; i < command->n; i++)
+        if (command->ops[i].type == KV_POP)
+            return false;
+    return command->type == COMMAND_PROGRAM && command->as != 0 && !releases_lock(command);
+}
+
+struct write_name statemachine_write_name(const struct command *command)
+{
+    const struct idempotency *idempotency = &command->idempotency;
+    return (struct write_name){ command->as, idempotency->fingerprint, idempotency->key,
+                                idempotency->key.size > 0 && is_for_team(command) };
+}
+
+static uint64_t team_of_token(const struct statemachine *sm, uint64_t token)
+{
+    return statemachine_token(sm, token) != NULL ? statemachine_team(sm, token) : 0;
+}
+
+/* Returns the team that shares the write's result, or 0.  An identity without roles has none. */
+static uint64_t team_of_write(const struct statemachine *sm, struct write_name name)
+{
+    bool shares =
+        name.is_for_team && version_rules(statemachine_version(sm))->teams_share_idempotency_keys;
+    return shares ? team_of_token(sm, name.token) : 0;
+}
+
+/* Returns the result of another identity of `team` that the write repeats, or NULL.
+ *
+ * The owner's present team counts too, for rows from before cluster version 4, and for identities
+ * that have all been given another role.  Only the fingerprint shows that such a row is from a
+ * write that a team can repeat. */
+static struct saved_result *find_in_team(const struct statemachine *sm, struct write_name name,
+                                         uint64_t team, uint64_t now_ms)
+{
+    struct results_by_key *tree = &sm->saved_results->by_key;
+    struct saved_result first;
+    if (team == 0)
+        return NULL;
+    first.key_size = (uint8_t)idempotency_row_key(0, name.key, first.key).size;
+    for (struct saved_result *other = RB_NFIND(results_by_key, tree, &first);
+         other != NULL && slice_equal(chosen_key_of(other), name.key);
+         other = RB_NEXT(results_by_key, tree, other)) {
+        if (other->end_ms < now_ms || other->is_refusal)
+            continue;
+        if (other->team == team ||
+            (other->fingerprint == name.fingerprint && team_of_token(sm, other->owner) == team))
+            return other;
+    }
+    return NULL;
+}
+
+bool statemachine_has_result(const struct statemachine *sm, struct write_name name)
+{
+    return name.key.size > 0 && (find(sm->saved_results, name.token, name.key) != NULL ||
+                                 find_in_team(sm, name, team_of_write(sm, name), 0) != NULL);
+}
+
 /* ---- before a command */
 
 static bool is_too_large_for(enum write_cost cost, const struct command *command,
@@ -244,14 +341,10 @@ static void replay(struct statemachine *sm, struct saved_result *saved_result,
         result->err = ERR_KEY_REUSED;
     } else {
         sm->replayed = blob_ref(saved_result->row);
+        sm->replayed_owner = saved_result->owner;
         *result = first;
         result->replayed = true;
     }
-}
-
-bool statemachine_has_result(const struct statemachine *sm, uint64_t token, struct slice key)
-{
-    return key.size > 0 && find(sm->saved_results, token, key) != NULL;
 }
 
 uint64_t idempotency_stored_bytes(const struct statemachine *sm)
@@ -267,8 +360,18 @@ bool idempotency_find(struct statemachine *sm, const struct record *entry,
     sm->idempotency_owner = command->as;
     if (command->idempotency.key.size == 0)
         return false;
-    struct saved_result *saved_result = find(all, command->as, command->idempotency.key);
-    if (saved_result != NULL && saved_result->end_ms >= expiry_clock_at(all, entry)) {
+    const struct write_name name = statemachine_write_name(command);
+    uint64_t now_ms = expiry_clock_at(all, entry);
+    uint32_t failed_op;
+    sm->idempotency_team = team_of_write(sm, name);
+    struct saved_result *saved_result = find(all, name.token, name.key);
+    if (saved_result == NULL || saved_result->end_ms < now_ms) {
+        saved_result = find_in_team(sm, name, sm->idempotency_team, now_ms);
+        if (saved_result != NULL &&
+            auth_store_authorize(sm, entry->time_ms, command, &failed_op) != OK)
+            saved_result = NULL;
+    }
+    if (saved_result != NULL) {
         replay(sm, saved_result, entry, command, result);
         return true;
     }
@@ -287,24 +390,33 @@ bool idempotency_can_store(struct statemachine *sm, size_t data_bytes)
 
 /* ---- after each entry */
 
-static void remember(struct statemachine *sm, const struct command_result *result, uint64_t now_ms)
+/* Returns the stored result. */
+static struct saved_result *remember(struct statemachine *sm, const struct command_result *result,
+                                     uint64_t now_ms)
 {
     const struct idempotency *idempotency = &sm->idempotency;
-    struct saved_result *old = find(sm->saved_results, sm->idempotency_owner, idempotency->key);
+    uint64_t owner = result->replayed ? sm->replayed_owner : sm->idempotency_owner;
+    struct saved_result *old = find(sm->saved_results, owner, idempotency->key);
     struct saved_result *new;
     /* A replayed write is a retry whose result is already stored.  Store the result again only if
-     * the retry asks to keep it for longer. */
+     * the retry asks to keep it for longer, or is the first from another identity. */
     if (result->replayed) {
         struct idempotency_row row = row_of(old);
-        if (row.window_ms >= idempotency->window_ms)
-            return;
-        row.window_ms = idempotency->window_ms;
+        bool is_shared = row.is_shared || owner != sm->idempotency_owner;
+        if (row.window_ms >= idempotency->window_ms && row.is_shared == is_shared)
+            return old;
+        row.window_ms = (uint32_t)max_u64(row.window_ms, idempotency->window_ms);
+        row.is_shared = is_shared;
         new = saved_result_new(&row, result);
     } else {
         struct blob *bytes = result_encode(result);
-        const struct idempotency_row row = { sm->idempotency_owner,    idempotency->key,
-                                             idempotency->fingerprint, now_ms,
-                                             idempotency->window_ms,   blob_slice(bytes) };
+        const struct idempotency_row row = { .owner = owner,
+                                             .key = idempotency->key,
+                                             .fingerprint = idempotency->fingerprint,
+                                             .since_ms = now_ms,
+                                             .window_ms = idempotency->window_ms,
+                                             .team = sm->idempotency_team,
+                                             .result = blob_slice(bytes) };
         new = saved_result_new(&row, result);
         sm->mvcc.charged += state_row_charge(TABLE_IDEMPOTENCY, new->key_size, new->row->size);
         blob_unref(bytes);
@@ -312,6 +424,7 @@ static void remember(struct statemachine *sm, const struct command_result *resul
     if (old != NULL)
         drop(sm, old);
     store(sm, new);
+    return new;
 }
 
 /* Returns how many expired results of idempotent writes may be dropped while `entry` is applied.  A
@@ -340,15 +453,15 @@ void idempotency_applied(struct statemachine *sm, const struct record *entry,
     uint64_t now_ms = expiry_clock_at(all, entry);
     advance_expiry_clock(sm, entry, now_ms);
     if (sm->idempotency.key.size > 0 && idempotency_stores(result->err)) {
-        remember(sm, result, now_ms);
-        saved_result = find(all, sm->idempotency_owner, sm->idempotency.key);
+        saved_result = remember(sm, result, now_ms);
         work_spend(work, WORK_RECORD + saved_result->row->size / WORK_BUFFER_BYTES);
     }
     for (struct slice key; idempotency_next_done(&sm->idempotency.done, &key);) {
         if (slice_equal(key, sm->idempotency.key))
             continue;
         saved_result = find(all, sm->idempotency_owner, key);
-        if (saved_result != NULL)
+        /* The owner cannot know whether the other identities have received a shared result. */
+        if (saved_result != NULL && !row_of(saved_result).is_shared)
             drop(sm, saved_result);
     }
     sm->idempotency = (struct idempotency){ 0 };
@@ -383,7 +496,7 @@ static enum err load_one(void *arg, struct slice key, struct slice value)
     /* Keep the row even if its result cannot be decoded.  A retry with this idempotency key then
      * fails with ERR_KEY_REUSED, instead of running the write a second time. */
     if (result_decode(row.result, sm->results, &result) != OK)
-        result.n = 0;
+        result = (struct command_result){ 0 };
     keep(all, saved_result_new(&row, &result));
     return OK;
 }

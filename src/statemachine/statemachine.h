@@ -94,10 +94,17 @@ struct moment statemachine_applied_moment(const struct statemachine *sm);
 uint64_t statemachine_keys(const struct statemachine *sm);
 /* Returns how many results are stored for retries of writes with an idempotency key. */
 uint64_t statemachine_idempotency_keys(const struct statemachine *sm);
-/* Returns true if the state holds a saved result for a retry of the write with the idempotency key
- * `key`.  A result that has expired but is not yet removed counts too.  Each client has its own
- * idempotency keys, and `token` is the id of the client's access token. */
-bool statemachine_has_result(const struct statemachine *sm, uint64_t token, struct slice key);
+/* What decides whether a write repeats an earlier one.  `key` points into the command. */
+struct write_name {
+    uint64_t token, fingerprint;
+    struct slice key;
+    bool is_for_team; /* False for a write that only the same identity can repeat. */
+};
+struct command;
+struct write_name statemachine_write_name(const struct command *command);
+/* Returns true if the state holds a saved result for this write, provided that its client is
+ * permitted to make it.  A result that has expired but is not yet removed counts too. */
+bool statemachine_has_result(const struct statemachine *sm, struct write_name name);
 
 /* Returns a checksum of the whole replicated state, which is equal on all nodes at the same applied
  * index.  Nodes compare it to detect diverged data (docs/internals/STORAGE.md, "The digest"). */

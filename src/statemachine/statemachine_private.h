@@ -188,7 +188,9 @@ struct statemachine {
     uint64_t needed_bytes;
     /* A copy of the command's idempotency fields.  The slices in it point into the log entry. */
     struct idempotency idempotency;
-    uint64_t idempotency_owner;
+    /* The command's token, and the team with which it shares its result, or 0. */
+    uint64_t idempotency_owner, idempotency_team;
+    uint64_t replayed_owner; /* The token whose stored result a retry gets. */
     /* A reference that keeps a stored result alive while the slices in the field `results` (below)
      * point into it.  NULL unless the current entry is a retry of an already applied command, which
      * is answered with the stored result of the first attempt. */

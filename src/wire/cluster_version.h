@@ -57,6 +57,8 @@ struct version_rules {
     /* If false, each token gets its own share of the leases and idempotency keys (budget.h). */
     bool budgets_have_teams;
     bool roles_have_limits; /* If false, no COMMAND_SET_ROLE may have a rate. */
+    /* If false, only the identity that has sent an idempotency key can repeat its write. */
+    bool teams_share_idempotency_keys;
 };
 
 /* Returns the rules of the cluster version `version`, which must be at least CLUSTER_VERSION_FIRST.

@@ -21,6 +21,7 @@ import unittest
 from chaos.chaos_clients import ClientPool
 from chaos.chaos_locks import Locks
 from support import ram_disk
+from support.auth import ROOT, make_token, root_file, set_role
 from support.cluster import PROGRAM, SEED, Cluster, ask, env_int, main, wait_for
 from support.members import lead, wait_stored
 from support.releases import NEWEST, NEXT, endpoints, run, start, versions
@@ -28,13 +29,14 @@ from support.releases import NEWEST, NEXT, endpoints, run, start, versions
 OLD = os.environ.get("HOLDFAST_OLD", PROGRAM)
 EVERY_PHASE = env_int("HOLDFAST_EVERY_PHASE", 0)
 LINEAR = os.path.join(os.environ.get("top_builddir", "."), "tests/linear/holdfast-linear")
-MIXED_LIMITS_VERSION = 3
+MIXED_LIMITS_VERSION, TEAM_RETRIES_VERSION = 3, 4
 # By the cluster version that introduced them: method, path and body.
 NEW_WRITES = {
     3: [
         ("POST", "/revert", {"prefix": "undone/", "undo": 2}),
         ("POST", "/revert", {"prefix": "undone/", "undo": 2, "dry_run": True}),
     ],
+    4: [],
     NEWEST + 1: [("PUT", "/kv/next/key", {"value": "1"})],
 }
 
@@ -108,6 +110,32 @@ class UpgradeAndBack(unittest.TestCase):
 
     def test_two_nodes_and_a_witness(self):
         self.play(LoadedCluster(2, witness=True))
+
+    def test_a_second_token_repeats_a_write_once_the_version_allows_it(self):
+        cluster = LoadedCluster(3, witness=False)
+        cluster.extra += ("--auth", f"--root-token-file={root_file(cluster)}")
+        cluster.token = ROOT
+        with cluster:
+            node = cluster.wait_announced()
+            version = node.status()["cluster_version"]
+            new = NEXT if version == NEWEST else PROGRAM
+            set_role(node, "shop", {"all": True, "access": "write"})
+            first, second = ({"Authorization": f"Bearer {make_token(node, name, 'shop')['token']}"} for name in "ab")
+
+            def pay(key, worker):
+                batch = {"operations": [{"type": "add", "key": key}]}
+                return int(ask(node, "POST", "/batch", batch, key, worker).json()["results"][0]["value"])
+
+            for phase, program in enumerate((new, OLD, new)):
+                for each in cluster.nodes:
+                    start(each, program)
+                    cluster.wait_ready()
+                    key = f"{phase}-{each.name}"
+                    sums = [pay(key, first), pay(key, second), pay("earlier", first)]
+                    self.assertEqual(sums, [1, 1 if version >= TEAM_RETRIES_VERSION else 2, 1])
+                    self.assertEqual(len(cluster.digests()), 1)
+            wait_for("the upgrade is finalized", lambda: ask(node, "POST", "/cluster/finalize").status == 200)
+            self.assertEqual([pay("earlier", second), pay("later", first), pay("later", second)], [1, 1, 1])
 
     def play(self, cluster):
         with cluster:

@@ -2,7 +2,10 @@
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
 
+#include <auth/role_edits.h>
+#include <statemachine/statemachine_private.h>
 #include <wire/checksum.h>
+#include <wire/command/command_auth.h>
 #include <wire/command/command_header.h>
 
 enum { WINDOW_MS = 10 * 1000, HOUR_MS = 3600 * 1000, MIB = 1024 * 1024 };
@@ -187,5 +190,145 @@ TEST(results_with_much_data_leave_room_for_those_with_little)
         ck_assert_int_eq(machine_apply(&m, keyed(key, "", HOUR_MS, op_get("v")))->err,
                          put.value.size == small_size ? OK : ERR_IDEMPOTENCY_FULL);
     }
+    machine_fini(&m);
+}
+
+/* ---- teams */
+
+enum { ROOT_TOKEN, FIRST, SECOND, OTHER_TEAM, LARGER_TEAM, NO_ROLES };
+static const char *const token_names[] = { "", "first", "second", "other", "larger", "none" };
+
+static void set_role(struct machine *m, const char *name, const char *prefix)
+{
+    static struct auth_role role;
+    role = (struct auth_role){ .name = slice_text(name), .n = 1 };
+    role.permissions[0] =
+        (struct auth_permission){ GRANT_PREFIX, ACCESS_WRITE, .key = slice_text(prefix) };
+    ck_assert_int_eq(machine_apply(m, command_encode_role(&role))->err, OK);
+}
+
+static void grant_role(struct machine *m, uint64_t token, const char *role)
+{
+    const struct auth_edit edit = { .kind = EDIT_GRANT_ROLE,
+                                    .user = slice_text(token_names[token]),
+                                    .role = slice_text(role) };
+    ck_assert_int_eq(machine_apply(m, command_encode_edit(&edit))->err, OK);
+}
+
+static void set_version(struct machine *m, uint16_t version)
+{
+    m->sm->configuration.members.version = version;
+}
+
+static void init_teams(struct machine *m, uint16_t version)
+{
+    machine_init(m);
+    set_version(m, version);
+    set_role(m, "shop", "");
+    set_role(m, "bank", "");
+    for (uint64_t id = FIRST; id <= NO_ROLES; id++) {
+        const struct auth_token token = { .id = id,
+                                          .name = slice_text(token_names[id]),
+                                          .digest = { 1 } };
+        ck_assert_int_eq(machine_apply(m, command_encode_token(&token))->err, OK);
+    }
+    grant_role(m, FIRST, "shop");
+    grant_role(m, SECOND, "shop");
+    grant_role(m, OTHER_TEAM, "bank");
+    grant_role(m, LARGER_TEAM, "shop");
+    grant_role(m, LARGER_TEAM, "bank");
+}
+
+static const struct command_result *apply_as(struct machine *m, uint64_t token,
+                                             struct blob *command)
+{
+    struct blob *with_token = command_encode_as_user(token, 0, blob_slice(command));
+    blob_unref(command);
+    return machine_apply(m, with_token);
+}
+
+static const struct command_result *pay(struct machine *m, uint64_t token, const char *key,
+                                        const char *done)
+{
+    const struct kv_op add = { KV_ADD, .key = slice_text("balance"), .number = 1 };
+    return apply_as(m, token, keyed(key, done, HOUR_MS, add));
+}
+
+TEST(only_an_identity_with_the_same_roles_repeats_a_write)
+{
+    struct machine m;
+    init_teams(&m, 4);
+    uint64_t revision = pay(&m, FIRST, "k", "")->revision;
+    machine_apply(&m, command_encode_delete_token(slice_text("first")));
+    restart(&m);
+    set_version(&m, 4);
+    ck_assert(pay(&m, SECOND, "k", "")->replayed && m.result.revision == revision);
+    ck_assert_uint_eq(statemachine_idempotency_keys(m.sm), 1);
+    ck_assert_int_eq(apply_as(&m, SECOND, keyed("k", "", HOUR_MS, op_set("a", "1")))->err,
+                     ERR_KEY_REUSED);
+    ck_assert_int_eq(pay(&m, FIRST, "k", "")->err, ERR_UNAUTHENTICATED);
+    ck_assert_int_eq(pay(&m, NO_ROLES, "k", "")->err, ERR_FORBIDDEN);
+    ck_assert_str_eq(value_of(&m, "balance"), "1");
+    pay(&m, OTHER_TEAM, "k", "");
+    pay(&m, LARGER_TEAM, "k", "");
+    pay(&m, ROOT_TOKEN, "k", "");
+    ck_assert_str_eq(value_of(&m, "balance"), "4");
+    restart(&m);
+    machine_fini(&m);
+}
+
+TEST(another_identity_needs_the_permission_now_and_inherits_no_refusal)
+{
+    struct machine m;
+    init_teams(&m, 4);
+    pay(&m, FIRST, "k", "");
+    set_role(&m, "shop", "elsewhere/");
+    ck_assert(pay(&m, SECOND, "k", "")->err == ERR_FORBIDDEN && !m.result.replayed);
+    ck_assert_int_eq(pay(&m, FIRST, "refused", "")->err, ERR_FORBIDDEN);
+    set_role(&m, "shop", "bal");
+    ck_assert(pay(&m, SECOND, "refused", "")->err == OK && !m.result.replayed);
+    ck_assert_str_eq(value_of(&m, "balance"), "2");
+    machine_fini(&m);
+}
+
+TEST(a_team_that_gets_another_role_keeps_its_idempotency_keys)
+{
+    struct machine m;
+    init_teams(&m, 4);
+    pay(&m, FIRST, "k", "");
+    grant_role(&m, FIRST, "bank");
+    ck_assert(pay(&m, FIRST, "k", "")->replayed && pay(&m, SECOND, "k", "")->replayed);
+    grant_role(&m, SECOND, "bank");
+    ck_assert(pay(&m, SECOND, "k", "")->replayed);
+    machine_fini(&m);
+}
+
+TEST(keys_from_before_version_4_are_shared_only_afterwards)
+{
+    struct machine m;
+    init_teams(&m, 3);
+    pay(&m, FIRST, "both", "");
+    ck_assert(!pay(&m, SECOND, "both", "")->replayed);
+    pay(&m, FIRST, "k", "");
+    set_version(&m, 4);
+    ck_assert(pay(&m, FIRST, "k", "")->replayed && pay(&m, SECOND, "k", "")->replayed);
+    ck_assert(!pay(&m, OTHER_TEAM, "k", "")->replayed);
+    restart(&m);
+    machine_fini(&m);
+}
+
+TEST(no_identity_frees_a_result_that_another_may_need)
+{
+    struct machine m;
+    init_teams(&m, 4);
+    pay(&m, FIRST, "alone", "");
+    pay(&m, FIRST, "shared", "");
+    pay(&m, SECOND, "shared", "alone");
+    ck_assert_uint_eq(statemachine_idempotency_keys(m.sm), 2);
+    restart(&m);
+    set_version(&m, 4);
+    pay(&m, FIRST, "", "alone shared");
+    ck_assert_uint_eq(statemachine_idempotency_keys(m.sm), 1);
+    ck_assert(pay(&m, SECOND, "shared", "")->replayed);
     machine_fini(&m);
 }

@@ -52,6 +52,8 @@ static void write_idempotency_row(struct inspect_line *line, const struct readon
     line_u64(line, "until_ms", row.since_ms + row.window_ms);
     if (row.owner != 0)
         line_id(line, "token", row.owner);
+    if (row.team != 0)
+        line_id(line, "team", row.team);
 }
 
 /* ---- Decoding and formatting one row */

@@ -6,7 +6,8 @@
 
 #include <string.h>
 
-enum { RESULT_ROW_HEADER_SIZE = 24, OWNER_SIZE = 8 };
+enum { RESULT_ROW_HEADER_SIZE = 24, OWNER_SIZE = 8, TEAM_SIZE = 8 };
+enum { ROW_HAS_TEAM = 1 << 0, ROW_IS_SHARED = 1 << 1 };
 
 bool idempotency_key_valid(struct slice key)
 {
@@ -52,12 +53,17 @@ struct slice idempotency_row_key(uint64_t owner, struct slice key,
 
 struct blob *idempotency_row_encode(const struct idempotency_row *row)
 {
-    struct blob *blob = blob_new(RESULT_ROW_HEADER_SIZE + row->result.size);
+    bool has_team = row->team != 0;
+    struct blob *blob =
+        blob_new(row->result.size + RESULT_ROW_HEADER_SIZE + (has_team ? TEAM_SIZE : 0));
     struct writer writer = writer_of(blob->data, blob->size);
     write_u64(&writer, row->fingerprint);
     write_u64(&writer, row->since_ms);
     write_u32(&writer, row->window_ms);
-    write_zeros(&writer, 4);
+    write_u8(&writer, (has_team ? ROW_HAS_TEAM : 0) | (row->is_shared ? ROW_IS_SHARED : 0));
+    write_zeros(&writer, 3);
+    if (has_team)
+        write_u64(&writer, row->team);
     write_slice(&writer, row->result);
     return blob;
 }
@@ -71,9 +77,14 @@ bool idempotency_row_decode(struct slice key, struct slice value, struct idempot
     out->fingerprint = read_u64(&reader);
     out->since_ms = read_u64(&reader);
     out->window_ms = read_u32(&reader);
-    read_zeros(&reader, 4);
+    unsigned flags = read_u8(&reader);
+    read_zeros(&reader, 3);
+    out->team = flags & ROW_HAS_TEAM ? read_u64(&reader) : 0;
+    out->is_shared = (flags & ROW_IS_SHARED) != 0;
+    bool are_flags_valid =
+        (flags & ~(unsigned)ROW_IS_SHARED) == (out->team != 0 ? ROW_HAS_TEAM : 0);
     out->result = read_slice(&reader, reader.left);
-    return is_result_row && !reader.bad && idempotency_key_valid(out->key);
+    return is_result_row && are_flags_valid && !reader.bad && idempotency_key_valid(out->key);
 }
 
 void idempotency_clock_encode(const struct idempotency_clock *clock,

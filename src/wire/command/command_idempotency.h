@@ -53,6 +53,10 @@ struct idempotency_row {
     /* The time at which the result was stored, measured by struct idempotency_clock. */
     uint64_t since_ms;
     uint32_t window_ms;
+    /* Only a cluster of version 4 sets the next two fields.  `team` is the owner's team at the time
+     * of the write (statemachine_team), or 0 if the result is for the owner alone. */
+    uint64_t team;
+    bool is_shared;      /* Another identity has repeated the write, and may do so again. */
     struct slice result; /* The encoded result of the write, for result_decode. */
 };
 

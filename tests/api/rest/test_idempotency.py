@@ -6,6 +6,7 @@ import os
 import time
 import unittest
 
+from support.auth import ROOT, make_token, root_file, set_role
 from support.cluster import PATIENT, STABLE_LEADER, Cluster, SharedCluster, ask, main, wait_for
 from support.commands import output_of
 
@@ -175,6 +176,78 @@ class SeparateClusters(unittest.TestCase):
             node.stop()
             self.assertIn('idempotency_key="increment"', output_of("inspect", "log", "--data-dir", node.data))
             output_of("doctor", "--data-dir", node.data)
+
+
+class TwoWorkers(SharedCluster):
+    """Each worker has its own token, with the same role."""
+
+    NODES = 1
+
+    @classmethod
+    def start(cls):
+        cls.cluster.extra, cls.cluster.token = ("--auth", f"--root-token-file={root_file(cls.cluster)}"), ROOT
+        cls.cluster.start()
+
+    def setUp(self):
+        self.node, self.key = self.cluster.nodes[0], os.urandom(8).hex()
+        set_role(self.node, "shop", {"all": True, "access": "write"})
+        self.first, self.second = (make_token(self.node, f"{self.key}-{i}", "shop") for i in range(2))
+
+    def send(self, worker, method, path, body=None):
+        return ask(self.node, method, path, body, self.key, {"Authorization": f"Bearer {worker['token']}"})
+
+    def send_both(self, *request):
+        responses = [self.send(worker, *request) for worker in (self.first, self.second)]
+        self.assertNotIn("Idempotency-Replayed", responses[1].headers)
+        return responses
+
+    def test_a_rotated_token_gets_the_stored_response(self):
+        first = self.send(self.first, *add("balance"))
+        self.assertEqual(ask(self.node, "DELETE", f"/auth/tokens/{self.first['id']}").status, 200)
+        again = self.send(self.second, *add("balance"))
+        self.assertEqual((again.body, again.headers["Idempotency-Replayed"]), (first.body, "true"))
+        self.assertEqual(self.send(self.second, *add("other")).code(), "idempotency_key_reused")
+
+    def test_a_write_does_not_wait_for_a_condition_that_its_first_copy_has_ended(self):
+        txn = {"if": [{"key": "once", "exists": False}], "then": [{"type": "set", "key": "once", "value": "1"}]}
+        first, again = (self.send(worker, "POST", "/txn?wait=10m", txn) for worker in (self.first, self.second))
+        self.assertEqual((again.status, again.body), (200, first.body))
+
+    def test_they_share_no_lease(self):
+        first, second = self.send_both("POST", "/leases", {"ttl": "1h"})
+        self.assertNotEqual(first.json()["lease"], second.json()["lease"])
+
+    def test_they_share_no_lease_in_a_batch(self):
+        def register(worker):
+            lease = ask(self.node, "POST", "/leases", {"ttl": "1h"}).json()["lease"]
+            operations = [{"type": "add", "key": "joined"}, {"type": "set", "key": "who", "value": "", "lease": lease}]
+            return self.send(worker, "POST", "/batch", {"operations": operations})
+
+        self.assertEqual([register(self.first).status, register(self.second).status], [200, 422])
+
+    def test_they_share_no_lock(self):
+        self.assertEqual([each.status for each in self.send_both("POST", "/locks/one?ttl=1h")], [200, 409])
+
+    def test_each_releases_its_own_lock(self):
+        leases = [each.json()["lease"] for each in self.send_both("POST", "/locks/two?ttl=1h&limit=2")]
+        self.assertNotEqual(*leases)
+        self.key += "-release"
+        for worker, lease in zip((self.first, self.second), leases, strict=True):
+            self.assertEqual(self.send(worker, "DELETE", f"/locks/two?lease={lease}").status, 200)
+        self.assertEqual(ask(self.node, "POST", "/locks/two").status, 200)
+
+    def test_they_share_no_job(self):
+        count = {"type": "add", "key": "taken"}
+        for pop in {}, {"to": "claims/", "ttl": "1h"}:
+            for others in [], [count]:
+                for path, field in ("/batch", "operations"), ("/batch?wait=10m", "operations"), ("/txn", "then"):
+                    self.key = os.urandom(8).hex()
+                    prefix = f"jobs/{self.key}/"
+                    jobs = [{"type": "append", "prefix": prefix, "value": value} for value in "ab"]
+                    ask(self.node, "POST", "/batch", {"operations": jobs})
+                    body = {field: [*others, {"type": "pop", "prefix": prefix, **pop}]}
+                    values = [each.json()["results"][-1]["value"] for each in self.send_both("POST", path, body)]
+                    self.assertEqual(values, ["a", "b"], body)
 
 
 if __name__ == "__main__":

@@ -876,6 +876,49 @@ static void quota_limits(void)
     }
 }
 
+/* Few idempotency keys, sent by identities whose roles change, and that come and go. */
+static void team_retries(void)
+{
+    static const char *const role_names[] = { "ann", "bob" };
+    static struct auth_role role;
+    const struct kv_op release[] = {
+        { KV_GUARD, .key = slice_text("a/100000000"), .aspect = ASPECT_EXISTS,
+          .relation = RELATION_EQ, .number = 1 },
+        { KV_DELETE, .key = slice_text("a/100000000") },
+    };
+    for (uint64_t i = 0; i < 3000; i++) {
+        if (i < 2 || one_in(40)) {
+            role = (struct auth_role){ .name = slice_text(role_names[i % 2]), .n = 1 };
+            role.permissions[0] =
+                (struct auth_permission){ GRANT_PREFIX, ACCESS_WRITE,
+                                          .key = slice_text(one_in(4) ? "b/" : "") };
+            run_command(command_encode_role(&role));
+        }
+        uint64_t id = 1 + below(NAMES);
+        if (one_in(10)) {
+            struct auth_token token = { .id = id,
+                                        .name = numbered("worker", id, 0),
+                                        .digest = { 1 } };
+            token.n_roles = PICK(0, 1, 1, 1, 1, 2);
+            for (uint32_t j = 0; j < token.n_roles; j++)
+                token.roles[j] = slice_text(role_names[(j + id / 4) % 2]);
+            run_command(command_encode_delete_token(token.name));
+            if (!one_in(4))
+                run_command(command_encode_token(&token));
+        }
+        run.time_ms += below(500);
+        struct blob *command = one_in(10)   ? command_encode_txn(release, 1, 1, 0)
+                               : one_in(10) ? any_lease_command()
+                               : one_in(4)  ? any_queue_program()
+                                            : any_program();
+        struct idempotency idempotency = { .key = numbered("request", below(12), 0) };
+        idempotency.done = slice_text(one_in(3) ? "request000001 request000002" : "");
+        idempotency.fingerprint = one_in(5);
+        idempotency.window_ms = PICK(1000, 5000, 20000);
+        run_command(as_user(one_in(10) ? 0 : id, 0, idempotent(idempotency, command)));
+    }
+}
+
 const struct scene scenes[] = {
     { "keys and leases", keys_and_leases, 2, false },
     { "window and quota", charge_limit_and_quota, 2, false },
@@ -899,5 +942,6 @@ const struct scene scenes[] = {
     { "authors", authors, 3, false },
     { "quotas", quotas, 3, false },
     { "quota limits", quota_limits, 3, true },
+    { "team retries", team_retries, 4, false },
 };
 const int n_scenes = sizeof scenes / sizeof *scenes;

@@ -96,9 +96,7 @@ struct waiter {
     /* The bytes that this write counts against IN_FLIGHT_BYTES_MAX. */
     uint64_t charged_bytes;
 
-    /* The token and the idempotency key of the command.  The key points into the command. */
-    uint64_t token;
-    struct slice idempotency_key;
+    struct write_name name;
     uint64_t auth_epoch; /* The value of waiters.auth_epoch when the permissions were checked. */
     bool has_attempted;
     bool is_readonly; /* Its attempts are reads on this node.  Set when it is admitted. */
@@ -698,7 +696,7 @@ static bool decode(struct waiter *waiter, struct command *command)
 
 static bool has_stored_result(const struct waiter *waiter)
 {
-    return statemachine_has_result(waiter->node->sm, waiter->token, waiter->idempotency_key);
+    return statemachine_has_result(waiter->node->sm, waiter->name);
 }
 
 /* Puts a newly arrived write into the queue of the writes that wait for the same condition.  If
@@ -712,8 +710,7 @@ static void admit(struct node *node, struct waiter *waiter)
         return;
     }
     waiter->is_readonly = command_is_readonly(blob_slice(waiter->op->write.command));
-    waiter->token = command.as;
-    waiter->idempotency_key = command.idempotency.key;
+    waiter->name = statemachine_write_name(&command);
     waiter->auth_epoch = node->waiters->auth_epoch;
     /* Waiting is pointless if the client lacks permission, or if the write is a retry whose result
      * is already stored. */
@@ -753,7 +750,7 @@ static void time_out(struct node *node, struct waiter *waiter)
      * the awaited condition is still false, a transaction takes its "else" branch. */
     struct blob *flagged = write->command;
     write->command = command_encode_must_be_ready(blob_slice(flagged), false);
-    waiter->idempotency_key = slice_of(NULL, 0);
+    waiter->name = (struct write_name){ 0 };
     blob_unref(flagged);
     node->stats.waits_timed_out++;
     leave_queue(waiter);
