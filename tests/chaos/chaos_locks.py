@@ -76,15 +76,16 @@ class LeaseHolder(threading.Thread):
         self.connections[node.number] = connection
         return response
 
-    def send(self, method, path, body=None, headers=None, tries=3):
+    def send(self, method, path, body=None, headers=None, tries=3, identities=None):
+        """The tries take the headers in `identities` in turn."""
         cluster = self.pool.cluster
-        for _ in range(tries):
+        for _, identity in zip(range(tries), itertools.cycle(identities or [cluster.client_headers])):
             response = self.request(
                 self.rng.choice(cluster.data_nodes()),
                 method,
                 path,
                 body and json.dumps(body),
-                {**cluster.client_headers, **(headers or {})},
+                {**identity, **(headers or {})},
             )
             if response is not None:
                 if response.status < 300:

@@ -87,15 +87,19 @@ def applied(cluster, names):
 
 
 def admit_clients(cluster, leader):
-    """With authentication, the clients get an ordinary token, which the nodes check for each request."""
+    """With authentication, the clients get two ordinary tokens of one role, which the nodes check for each request."""
     if cluster.token is None:
         return
     role = {"permissions": [{"all": True, "access": "write"}]}
     response = ask(leader, "PUT", "/auth/roles/client", role)
     assert response.status < 300, response
+    cluster.client_headers, cluster.teammate_headers = (new_client(leader, name) for name in ("client", "teammate"))
+
+
+def new_client(leader, name):
     for number in range(10):  # a request whose response was lost may have taken the name
-        response = ask(leader, "POST", "/auth/tokens", {"name": f"client{number}", "roles": ["client"]})
+        response = ask(leader, "POST", "/auth/tokens", {"name": f"{name}{number}", "roles": ["client"]})
         if response.status != 409:
             break
     assert response.status < 300, response
-    cluster.client_headers = {"authorization": f"Bearer {response.json()['token']}"}
+    return {"authorization": f"Bearer {response.json()['token']}"}

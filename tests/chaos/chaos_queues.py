@@ -2,7 +2,7 @@
 
 A worker holds a slot from the response until it sends the release, but no longer than the ttl from when it asked.  No
 more than SLOTS such times may overlap.  Finishing a job counts it; in the end, each submitted job must have the count
-1."""
+1.  With authentication, all writes except pops are retried through a second token."""
 
 import itertools
 import time
@@ -18,14 +18,21 @@ SEMAPHORE, CLAIMS = "leased/slots/", "leased/claims/"  # the run waits until the
 
 
 class Worker(LeaseHolder):
-    def post(self, path, body, may_wait):
+    def post(self, path, body, may_wait, identities=None):
         """Some waits are longer than the client's timeout, so that a retry on another node meets its first copy."""
         query = self.rng.choice(("", "?wait=100ms", f"?wait={400 * self.ttl}ms")) if may_wait else ""
-        return self.send("POST", path + query, body, {"Idempotency-Key": f"{self.rng.getrandbits(64):x}"})
+        headers = {"Idempotency-Key": f"{self.rng.getrandbits(64):x}"}
+        response = self.send("POST", path + query, body, headers, identities=identities)
+        if identities and self.rng.random() < 0.25:  # as if the response had been lost
+            again = self.send("POST", path + query, body, headers, identities=identities[::-1])
+            if again != response:
+                self.pool.differing.append((response, again))
+        return response
 
     def txn(self, when, *then, may_wait=False):
         """The first result; None if a comparison does not hold."""
-        response = self.post("/txn", {"if": when, "then": then}, may_wait)
+        team = [self.pool.cluster.client_headers, self.pool.cluster.teammate_headers]
+        response = self.post("/txn", {"if": when, "then": then}, may_wait, team)
         return response["results"][0] if response["succeeded"] else None
 
     def submit(self):
@@ -80,11 +87,14 @@ class Queues(Checker):
     def __init__(self, cluster, seed, slowdown, request_s):
         super().__init__(cluster)
         self.names, self.submitted, self.holds = itertools.count(), set(), []
+        self.differing = []  # responses to a write and to its repetition
         self.draining, self.pause_s, self.request_s = False, 0.1 * slowdown, request_s
         self.threads = [Worker(self, seeded(seed, f"worker {i}")) for i in range(WORKERS)]
 
     def problems(self, listing):
         """`listing(query)` reads keys.  A job that is submitted after the queue was empty is not counted."""
+        for response, again in self.differing:
+            yield f"a write got {response}, but its repetition got {again}"
         submitted = set(self.submitted)
         wait_for(
             "all jobs are finished",

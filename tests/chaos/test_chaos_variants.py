@@ -1,4 +1,4 @@
-"""Chaos (see chaos.py) on two nodes and a witness, and on disks that lie."""
+"""Chaos (see chaos.py) on two nodes and a witness, with two tokens, and on disks that lie."""
 
 import re
 import unittest
@@ -24,6 +24,9 @@ class Chaos(unittest.TestCase):
         self.assertEqual(
             chaos.execute(2, 3, SEED, (chaos_wipes.DiskWiped, chaos_split.Drill), witness=True, rate=100), []
         )
+
+    def test_writes_that_are_retried_through_a_second_token_are_applied_once(self):
+        self.assertEqual(chaos.execute(3, 3, SEED, options=["auth"], rate=100), [])
 
     def test_disks_that_ignore_fsync_are_detected(self):
         """Proves that a power loss here loses what was not flushed.  A run ends at its first problem, and a timeout or

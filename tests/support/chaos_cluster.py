@@ -121,6 +121,7 @@ class ChaosCluster(Cluster):
 
     node_class = ChaosNode
     client_headers = {}  # for the load-generating clients: a token, if they need one
+    teammate_headers = {}  # a second token with the same role, through which they repeat writes
     has_misleading_clocks = False  # wrong clocks can win a vote on the time; they stay wrong
     launched_ns = 0  # when a node was last started, by the monotonic clock
 
