@@ -21,6 +21,7 @@
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/os/memory_limit.h>
+#include <http/grpc.h>
 #include <raft/raft.h>
 #include <wire/command/command.h>
 #include <wire/command/command_header.h>
@@ -331,6 +332,18 @@ static void record_overload(const struct op *op)
         overload_record(OVERLOAD_LEASES);
 }
 
+/* The node reports a cancelled op as ERR_OVERLOADED.  But the op of a client that may only have
+ * half-closed its connection is cancelled for want of a leader (client_check.h), unless it is a
+ * read or waits for a condition. */
+static bool was_dropped_without_leader(const struct call *call)
+{
+    const struct op *op = &call->op;
+    if (op->err != ERR_OVERLOADED || !op->cancelled || !call->hung_up || call->http == NULL ||
+        grpc_stream_of(call->http) != NULL)
+        return false;
+    return call->node_status.leader == 0 || (op_is_write(op) && !op_waits_for_condition(op));
+}
+
 static void on_returned(struct call *call)
 {
     call->submitted = false;
@@ -340,6 +353,8 @@ static void on_returned(struct call *call)
         return;
     }
     call_release_op(call);
+    if (was_dropped_without_leader(call))
+        call->op.err = ERR_NO_LEADER;
     record_overload(&call->op);
     if (call->op.err == ERR_OVERLOADED && !call->op.cancelled)
         name_full_queue(call);

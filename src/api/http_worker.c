@@ -18,6 +18,7 @@
 #include <base/panic.h>
 #include <base/slice.h>
 #include <http/grpc.h>
+#include <node/client_check.h>
 #include <node/op.h>
 
 #include <event2/event.h>
@@ -64,7 +65,8 @@ static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_
     call->hung_up = call->hung_up || why == HTTP_HUNG_UP;
     const struct op *op = &call->op;
     bool may_end;
-    /* A client of HTTP/1 that seems to have hung up may still be waiting for the response. */
+    /* A client of HTTP/1 that seems to have hung up may still be waiting for the response.  So
+     * its write is dropped only if it has to wait for a leader (cancel_abandoned_calls). */
     bool has_given_up = why == HTTP_HUNG_UP && grpc_stream_of(request) != NULL;
     if (op_is_write(op))
         may_end = why == HTTP_CONNECTION_NEEDED || has_given_up || op_waits_for_condition(op);
@@ -79,6 +81,76 @@ static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_
         atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
     return may_end;
 }
+
+/* ---- Checking for clients that have left while the node had no leader (client_check.h) */
+
+/* One worker's part of a check.  It travels to the worker's thread, and back. */
+struct worker_check {
+    struct task task;
+    struct worker *worker;
+};
+
+static void answer_check(struct task *task)
+{
+    struct api *api = ((struct worker_check *)task)->worker->api;
+    free(task);
+    if (!api->detached)
+        client_check_answer(api->node);
+}
+
+/* Some requests read before they write, and so wait for the leader in that read. */
+static bool may_change_state(const struct call *call)
+{
+    const struct op *op = &call->op;
+    bool only_reads = (http_request_method(call->http) & (HTTP_GET | HTTP_HEAD)) != 0;
+    return call->submitted && !only_reads &&
+           (op_is_write(op) || op->type == OP_CHANGE || op_is_read(op));
+}
+
+static void cancel_abandoned_calls(void *arg)
+{
+    struct worker_check *check = arg;
+    struct worker *worker = check->worker;
+    struct call *call;
+    TAILQ_FOREACH (call, &worker->calls, link) {
+        if (!may_change_state(call) || !(call->hung_up || http_request_has_hung_up(call->http)))
+            continue;
+        call->hung_up = true;
+        atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
+    }
+    check->task.run = answer_check;
+    if (worker->has_thread)
+        task_outbox_put(&worker->to_main, &check->task);
+    else
+        answer_check(&check->task);
+}
+
+/* A client of HTTP/2 can leave by resetting its stream, which only reading the socket shows. */
+static void begin_check(struct task *task)
+{
+    struct worker_check *check = (struct worker_check *)task;
+    http_server_after_input(check->worker->http, cancel_abandoned_calls, check);
+}
+
+static unsigned check_clients(void *arg)
+{
+    struct api *api = arg;
+    unsigned n_asked = 0;
+    for (struct worker *worker = api->workers; worker < api->workers + api->n_workers; worker++) {
+        if (worker->http == NULL)
+            continue;
+        struct worker_check *check = memory_new(sizeof *check);
+        *check = (struct worker_check){ .task.run = begin_check, .worker = worker };
+        if (worker->has_thread)
+            task_outbox_put(&worker->from_main, &check->task);
+        else
+            begin_check(&check->task);
+        n_asked++;
+    }
+    return n_asked;
+}
+
+/* ---- Listening */
 
 static size_t on_error_headers(void *arg, bool secure, struct http_header *out, size_t max)
 {
@@ -204,6 +276,8 @@ static void *run_worker(void *arg)
 bool worker_start(struct worker *worker)
 {
     char name[16];
+    if (worker->http != NULL)
+        client_check_set(worker->api->node, check_clients, worker->api);
     if (!worker->has_thread)
         return true;
     snprintf(name, sizeof name, "http-%u", (unsigned)(worker - worker->api->workers));
@@ -243,6 +317,7 @@ void worker_stop(struct worker *worker)
 
 void worker_join(struct worker *worker)
 {
+    client_check_set(worker->api->node, NULL, NULL);
     if (worker->running) {
         task_outbox_put(&worker->from_main, &worker->end);
         /* The worker thread runs its tasks in order, so it delivers all pending results before it

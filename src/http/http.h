@@ -163,6 +163,9 @@ void http_server_resume(struct http_server *server);
 /* Stops accepting for good.  Idle connections close now, and the others after their current
  * response. */
 void http_server_stop(struct http_server *server);
+/* Calls `call` once the event loop has polled the sockets again and has served those that were
+ * ready, or else from http_server_free.  Only one such call may be pending. */
+void http_server_after_input(struct http_server *server, void (*call)(void *arg), void *arg);
 /* Closes all connections immediately and frees the server, which may be NULL. */
 void http_server_free(struct http_server *server);
 
@@ -318,6 +321,8 @@ void http_request_set_client(struct http_request *request, uint64_t client);
  * Use this for a write that may wait a long time before it runs.  For example, a request that waits
  * for a job in a queue must not take the job after its client has gone. */
 void http_request_notice_hang_up(struct http_request *request);
+/* Returns true if the client has closed or half-closed the connection.  It costs a system call. */
+bool http_request_has_hung_up(const struct http_request *request);
 /* Marks the request's connection as belonging to a cluster member.  From now on the connection is
  * read at normal priority instead of the lowest, and is exempt from the memory limit.  When the
  * server reaches its connection limit, it closes idle untrusted connections before this one. */

@@ -84,6 +84,23 @@ static void on_burst_pause_end(evutil_socket_t fd, short what, void *server)
     accept_end_burst(server);
 }
 
+static void call_after_input(evutil_socket_t, short, void *arg)
+{
+    struct http_server *server = arg;
+    void (*call)(void *) = server->after_input.call;
+    server->after_input.call = NULL;
+    if (call != NULL)
+        call(server->after_input.arg);
+}
+
+void http_server_after_input(struct http_server *server, void (*call)(void *arg), void *arg)
+{
+    ASSERT(server->after_input.call == NULL);
+    server->after_input.call = call;
+    server->after_input.arg = arg;
+    require_memory(event_add(server->after_input.timer, &(struct timeval){ 0 }) == 0);
+}
+
 /* ---- dispatch */
 
 /* A raft port on localhost may run without authentication, and a web page can reach it through a
@@ -190,6 +207,8 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     TAILQ_INIT(&server->connections);
     server->at_limit = http_event_new(base, 0, -1, 0, on_at_limit, server);
     server->burst_pause = http_event_new(base, PRIORITY_LOWEST, -1, 0, on_burst_pause_end, server);
+    server->after_input.timer =
+        http_event_new(base, PRIORITY_LOWEST, -1, 0, call_after_input, server);
     stranger_queue_init(&server->strangers, base, connection_read_queued);
     timeouts_start(server);
     set_up_evhttp(server);
@@ -236,6 +255,8 @@ void http_server_free(struct http_server *server)
     evhttp_free(server->evhttp);
     ASSERT(TAILQ_EMPTY(&server->connections));
     stranger_queue_fini(&server->strangers);
+    call_after_input(-1, 0, server);
+    event_free(server->after_input.timer);
     event_free(server->burst_pause);
     event_free(server->at_limit);
     event_free(server->tick);

@@ -181,6 +181,12 @@ struct http_server {
     /* Accepting pauses for one loop iteration after each burst of accepts.  This timer ends the
      * pause. */
     struct event *burst_pause;
+    /* The pending call of http_server_after_input, if `call` is not NULL. */
+    struct {
+        struct event *timer;
+        void (*call)(void *arg);
+        void *arg;
+    } after_input;
     struct stranger_queue strangers;
 
     TAILQ_HEAD(, connection) connections;

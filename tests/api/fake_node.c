@@ -3,6 +3,7 @@
 
 #include <base/os/clock.h>
 #include <base/panic.h>
+#include <node/client_check.h>
 #include <statemachine/statemachine_auth.h>
 
 #include <stdio.h>
@@ -118,6 +119,14 @@ void fake_node_finish(struct node *node)
     node->n_kept = 0; /* an end may lead to another op, to be kept */
     for (uint32_t i = 0; i < n; i++)
         finish(node, ended[i]);
+}
+
+void client_check_set(struct node *, client_check_fn *, void *)
+{
+}
+
+void client_check_answer(struct node *)
+{
 }
 
 void node_free(struct node *node)

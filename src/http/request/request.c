@@ -222,6 +222,11 @@ void http_request_notice_hang_up(struct http_request *request)
     connection_resume_reading(request->connection);
 }
 
+bool http_request_has_hung_up(const struct http_request *request)
+{
+    return request->connection == NULL || connection_has_hung_up(request->connection);
+}
+
 void http_request_trust(struct http_request *request)
 {
     if (request->connection == NULL)

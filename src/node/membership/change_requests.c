@@ -361,12 +361,23 @@ void change_new_leader(struct node *node)
     }
 }
 
+/* Returns true if the request has so far only waited for a leader. */
+static bool is_untried(const struct op *op)
+{
+    return op->change.stage == CHANGE_WAITING && op->change.asked_ms == 0 &&
+           !op->change.may_be_in_log;
+}
+
 void change_run(struct node *node)
 {
     uint64_t now_ms = node->now_ms;
     struct op *op, *next;
     TAILQ_FOREACH_SAFE (op, &node->changes, link, next) {
-        if (op->change.stage == CHANGE_TRANSFERRING)
+        if (is_untried(op) && op->cancelled)
+            refuse(node, op, ERR_NO_LEADER, "");
+        else if (is_untried(op) && node->awaits_client_check)
+            continue;
+        else if (op->change.stage == CHANGE_TRANSFERRING)
             check_transfer(node, op, now_ms);
         else if (op->change.stage == CHANGE_PROPOSED)
             check_proposed(node, op);

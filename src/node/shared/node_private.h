@@ -178,6 +178,7 @@ struct node {
     struct op_list infos;   /* Requests for the leader's description of the cluster (OP_INFO). */
     struct op_list changes; /* Requests to change the members or the leader (OP_CHANGE). */
     uint32_t n_changes;
+    bool awaits_client_check; /* No write or change may be sent or proposed (client_check.h). */
 
     /* The time and the index of the first entry that this node appended in its most recent term as
      * leader. */

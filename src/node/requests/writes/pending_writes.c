@@ -107,6 +107,8 @@ void pending_write_retry(struct node *node, struct op *op)
 {
     if (pending_write_refusal(node, op) != OK || pending_write_is_outdated(node, op)) {
         pending_write_done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
+    } else if (op->cancelled) {
+        pending_write_done(node, op, ERR_OVERLOADED, OUTCOME_NOT_APPLIED);
     } else {
         pending_write_defer(node, op);
         node_wake(node);
@@ -155,6 +157,8 @@ void writes_refuse_all(struct node *node, enum err err)
 
 struct op *writes_take_keepalive(struct node *node)
 {
+    if (node->awaits_client_check)
+        return NULL;
     struct op *op = op_list_pop(&node->writes->queues[KEEPALIVES]);
     if (op != NULL)
         write_shares_remove(node, &node->writes->shares, op);

@@ -5,6 +5,7 @@
 
 #include <base/budget.h>
 #include <base/err.h>
+#include <node/client_check.h>
 #include <node/fair_queue.h>
 #include <node/op.h>
 #include <node/op_list.h>
@@ -65,6 +66,13 @@ struct writes {
     /* The id of the last request that was sent before a snapshot was installed.  The entries of the
      * writes up to this one may be in the snapshot, where this node cannot see them. */
     uint64_t last_request_before_snapshot;
+    struct client_check {
+        client_check_fn *start;
+        void *arg;
+        bool is_due; /* No check has begun since this node found its leader. */
+        unsigned n_unanswered;
+        uint64_t next_ms; /* The time of the next check while there is no leader. */
+    } client_check;
 };
 
 /* Returns how many bytes an expensive write counts against its queue's limit.  Small writes are

@@ -52,7 +52,7 @@ static enum err check(const struct node *node, const struct op *op)
     /* Accept a COMMAND_LIMITS write that this node has generated, even if the write queues are
      * full.  That command raises the limit on disk usage, and all the queued writes may be waiting
      * for the higher limit. */
-    if (at_limit && !is_own_limits_command(op))
+    if ((at_limit && !is_own_limits_command(op)) || op->cancelled)
         return ERR_OVERLOADED;
     return pending_write_is_outdated(node, op) ? ERR_NO_LEADER : OK;
 }

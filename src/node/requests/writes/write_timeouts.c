@@ -45,12 +45,9 @@ static void abandon_earlier_terms(struct node *node, enum err err)
         pending_write_done(node, op_list_pop(forwarded), err, OUTCOME_UNKNOWN);
 }
 
-void writes_expire(struct node *node, uint64_t now_ms)
+void writes_expire_queued(struct node *node, uint64_t now_ms)
 {
     struct writes *w = node->writes;
-    enum err refusal = serving_refusal(node, GATE_WAIT);
-    if (refusal != OK)
-        abandon_earlier_terms(node, refusal);
     for (int i = 0; i < QUEUES; i++)
         expire(node, &w->queues[i], now_ms, OUTCOME_NOT_APPLIED);
     for (int i = 0; i < NOT_EXPENSIVE; i++) {
@@ -58,6 +55,15 @@ void writes_expire(struct node *node, uint64_t now_ms)
         fair_queue_expire(&w->expensive[i].queue, now_ms, &over);
         expire(node, &over, UINT64_MAX, OUTCOME_NOT_APPLIED);
     }
+}
+
+void writes_expire(struct node *node, uint64_t now_ms)
+{
+    struct writes *w = node->writes;
+    enum err refusal = serving_refusal(node, GATE_WAIT);
+    if (refusal != OK)
+        abandon_earlier_terms(node, refusal);
+    writes_expire_queued(node, now_ms);
     expire(node, &w->proposed, now_ms, OUTCOME_UNKNOWN);
     expire(node, &w->forwarded, now_ms, OUTCOME_UNKNOWN);
     forwarding_repeat_keepalives(node, now_ms);

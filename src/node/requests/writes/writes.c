@@ -31,6 +31,9 @@ void writes_run(struct node *node)
 {
     struct writes *w = node->writes;
     w->waits_for_more = w->waits_for_group = false;
+    writes_check_clients(node);
+    if (node->awaits_client_check)
+        return;
     if (node->role == RAFT_LEADER) {
         write_admission_run(node);
         proposals_run(node);
@@ -74,6 +77,7 @@ static void drop_outdated(struct node *node, struct op_list *queue)
 
 void writes_new_leader(struct node *node)
 {
+    writes_require_client_check(node);
     for (int i = 0; i < NOT_EXPENSIVE; i++) {
         node->writes->expensive[i].index = 0;
         for (struct op *op; (op = fair_queue_pop(&node->writes->expensive[i].queue)) != NULL;)

@@ -52,6 +52,13 @@ uint64_t writes_deadline(const struct node *node);
 bool writes_none_await_proposal(const struct node *node);
 /* Fails the writes whose deadline has passed at `now_ms`. UINT64_MAX fails all writes. */
 void writes_expire(struct node *node, uint64_t now_ms);
+/* Like writes_expire, but only for the writes that are neither proposed nor forwarded.  Of those,
+ * the cancelled ones fail too. */
+void writes_expire_queued(struct node *node, uint64_t now_ms);
+/* The first function holds all writes back until the next check of the clients has ended.  The
+ * second starts that check when it is due (client_check.h). */
+void writes_require_client_check(struct node *node);
+void writes_check_clients(struct node *node);
 /* Fails every write that has not been proposed or forwarded yet.  `err` is the error that they
  * get. */
 void writes_refuse_all(struct node *node, enum err err);
