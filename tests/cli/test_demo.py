@@ -5,14 +5,16 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 import unittest
 import urllib.request
 
 from support import ram_disk
-from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, TOP, main, wait_for
-from support.demo import Demo
+from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, TOP, Ports, main, wait_for
+from support.commands import run
+from support.demo import Demo, reserve_port
 
 
 def setUpModule():
@@ -113,6 +115,23 @@ class DemoTest(unittest.TestCase):
         )
         self.assertNotEqual(ran.returncode, 0)
         self.assertIn("a different size", ran.stderr)
+
+    def test_a_given_port_is_used_or_refused(self):
+        folder, ports = self.enterContext(tempfile.TemporaryDirectory(prefix="holdfast-test-")), Ports()
+        self.addCleanup(ports.close)
+        port, flags = reserve_port(ports), ("--dir", folder, "--nodes=1")
+
+        def refusal(port):
+            ran = run("demo", *flags, f"--port={port}")
+            self.assertEqual(ran.returncode, 1)
+            return ran.stderr
+
+        with socket.create_server(("127.0.0.1", port + 1000)):
+            self.assertIn(f"port {port + 1000} is in use", refusal(port))
+        with Demo(*flags, f"--port={port}") as demo:
+            self.assertEqual(demo.nodes()["node1"][0], f"http://localhost:{port}")
+            self.assertEqual(demo.page(), f"http://localhost:{port - 1}")
+        self.assertIn(f"use --port={port}", refusal(port - 1))
 
     def test_nodes_do_not_outlive_the_demo(self):
         with Demo() as demo:

@@ -12,7 +12,7 @@ from support import ram_disk
 from support.browser import Browser
 from support.cluster import HANG_S, Ports, main, wait_for
 from support.commands import run
-from support.demo import Demo
+from support.demo import Demo, reserve_port
 
 DESKTOP, PHONE = (1200, 768, 1.5), (375, 1400)
 SHOWN_LOG = """return [...document.querySelectorAll(`#log-${arguments[0]} [data-index]`)]
@@ -310,6 +310,22 @@ class RemovedMember(Playground):
         self.step("Start it again", "has caught up")
         self.remove("node3")
         self.see("#story", "need at least three members")
+
+
+class NextDemo(unittest.TestCase):
+    def test_an_open_page_forgets_the_events_of_the_demo_before(self):
+        ports = Ports()
+        self.addCleanup(ports.close)
+        self.addCleanup(browser.console_messages)
+        self.addCleanup(browser.open, "about:blank")
+        flags = "--nodes=1", f"--port={reserve_port(ports)}"
+        with Demo(*flags) as demo:
+            browser.open(demo.page())
+            browser.press("#log-node1 [data-action=kill]")
+            wait_for("the event is shown", lambda: "is stopped" in browser.text("#events"))
+        with Demo(*flags):
+            wait_for("the new demo is shown", lambda: "takes writes" in (browser.text("#verdict") or ""))
+            self.assertNotIn("is stopped", browser.text("#events"))
 
 
 class Witness(Playground):

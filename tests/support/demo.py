@@ -2,10 +2,25 @@
 
 import re
 import signal
+import socket
 import subprocess
 import threading
 
-from support.cluster import HANG_S, PROGRAM, wait_for
+from support.cluster import HANG_S, PROGRAM, Ports, wait_for
+
+
+def reserve_port(ports: Ports):
+    """A --port for a demo of one node.  `ports` also reserves the playground's and the Raft port."""
+    while True:
+        port = ports.take()
+        try:
+            for other in port - 1, port + 1000:
+                ports.held.append(holder := socket.socket())
+                holder.bind(("0.0.0.0", other))
+                holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            return port
+        except (OSError, OverflowError):
+            continue
 
 
 class Demo:

@@ -24,7 +24,7 @@ enum { FIRST_LEADER_WITHIN_MS = 20000, RESTART_AFTER_S = 3 };
 struct demo_flags {
     bool tour, witness;
     const char *dir;
-    uint64_t nodes;
+    uint64_t nodes, port;
 };
 
 #define AT(member) .at = offsetof(struct demo_flags, member)
@@ -35,6 +35,8 @@ static const struct flag flag_table[] = {
     { "dir", "DIR", "keep the data in DIR (default: a temporary directory)", flag_path, AT(dir) },
     { "nodes", "N", "number of nodes", flag_count, AT(nodes), .fallback = "3", .min = 1,
       .max = DEMO_NODES_MAX },
+    { "port", "N", "the first node's port (default: 8001 if it is free)", flag_count, AT(port),
+      .min = 1025, .max = UINT16_MAX - DEMO_RAFT_PORT_OFFSET - DEMO_NODES_MAX },
     { "witness", NULL, "make the last node a witness, which votes but has no data", flag_true,
       AT(witness) },
     { .name = NULL },
@@ -160,7 +162,7 @@ static bool start(struct demo *demo, int *leader)
 static bool run(struct demo *demo, const struct demo_flags *flags, const sigset_t *watched)
 {
     int leader;
-    if (!demo_open(demo, flags->dir, (unsigned)flags->nodes))
+    if (!demo_open(demo, flags->dir, (unsigned)flags->nodes, (unsigned)flags->port))
         return false;
     demo->nodes[demo->n_nodes - 1].witness = flags->witness;
     setenv("HOLDFAST_TEST_ADDRESSES_ARE_NEW", "1", 1); /* The founders need not listen first. */

@@ -26,7 +26,6 @@
 
 enum {
     FIRST_HTTP_PORT = 8001,
-    FIRST_RAFT_PORT = 9001,
     POLL_MS = 20,
     STOP_WITHIN_MS = 10000,
 };
@@ -70,12 +69,16 @@ static bool port_is_free(unsigned port)
     return free;
 }
 
-static bool usual_ports_are_free(const struct demo *demo)
+/* Returns a port that is in use and that nodes from the port `first` on would need, or 0. */
+static unsigned find_taken_port(const struct demo *demo, unsigned first)
 {
-    for (unsigned i = 0; i < demo->n_nodes; i++)
-        if (!port_is_free(FIRST_HTTP_PORT + i) || !port_is_free(FIRST_RAFT_PORT + i))
-            return false;
-    return true;
+    for (unsigned port = first; port < first + demo->n_nodes; port++) {
+        if (!port_is_free(port))
+            return port;
+        if (!port_is_free(port + DEMO_RAFT_PORT_OFFSET))
+            return port + DEMO_RAFT_PORT_OFFSET;
+    }
+    return 0;
 }
 
 /* Lets the kernel choose a free port, and keeps a socket bound to it until the demo ends.  The
@@ -123,18 +126,26 @@ static bool load_saved_ports(struct demo *demo, FILE *file, const char *path)
                          path, COUNTED(n, "node"), demo->n_nodes);
 }
 
-static bool choose_ports(struct demo *demo)
+static bool choose_ports(struct demo *demo, unsigned asked)
 {
+    unsigned first = asked != 0 ? asked : FIRST_HTTP_PORT;
+    demo->page_port = (uint16_t)(first - 1);
     char path[DEMO_PATH_MAX + 16];
     snprintf(path, sizeof path, "%s/ports", demo->dir);
     FILE *file = fopen(path, "re");
     if (file != NULL) {
         bool ok = load_saved_ports(demo, file, path);
         fclose(file);
+        if (ok && asked != 0 && asked != demo->nodes[0].http_port)
+            return print_failure("demo: the cluster in %s keeps its ports: use --port=%u or "
+                                 "another directory",
+                                 demo->dir, demo->nodes[0].http_port);
         return ok;
     }
-    bool usual = usual_ports_are_free(demo);
-    for (unsigned i = 0; !usual && i < demo->n_nodes; i++)
+    unsigned taken = find_taken_port(demo, first);
+    if (taken != 0 && asked != 0)
+        return print_failure("demo: port %u is in use: choose another --port", taken);
+    for (unsigned i = 0; taken != 0 && i < demo->n_nodes; i++)
         if (!reserve_port(demo, &demo->nodes[i].http_port) ||
             !reserve_port(demo, &demo->nodes[i].raft_port))
             return false;
@@ -143,9 +154,9 @@ static bool choose_ports(struct demo *demo)
         return print_error("cannot write", path);
     for (unsigned i = 0; i < demo->n_nodes; i++) {
         struct demo_node *node = &demo->nodes[i];
-        if (usual) {
-            node->http_port = (uint16_t)(FIRST_HTTP_PORT + i);
-            node->raft_port = (uint16_t)(FIRST_RAFT_PORT + i);
+        if (taken == 0) {
+            node->http_port = (uint16_t)(first + i);
+            node->raft_port = (uint16_t)(first + DEMO_RAFT_PORT_OFFSET + i);
         }
         fprintf(file, "%u %u\n", node->http_port, node->raft_port);
     }
@@ -171,11 +182,11 @@ static bool make_directory(struct demo *demo, const char *dir)
     return true;
 }
 
-bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes)
+bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes, unsigned port)
 {
     memset(demo, 0, sizeof *demo);
     demo->n_nodes = n_nodes;
-    if (!make_directory(demo, dir) || !choose_ports(demo))
+    if (!make_directory(demo, dir) || !choose_ports(demo, port))
         return false;
     char endpoints[DEMO_NODES_MAX * HOLDFAST_URL_MAX] = "", message[HOLDFAST_MESSAGE_MAX];
     for (unsigned i = 0; i < n_nodes; i++) {

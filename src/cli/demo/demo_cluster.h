@@ -9,7 +9,11 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-enum { DEMO_NODES_MAX = 7, DEMO_PATH_MAX = 2048 };
+enum {
+    DEMO_NODES_MAX = 7,
+    DEMO_PATH_MAX = 2048,
+    DEMO_RAFT_PORT_OFFSET = 1000, /* A node's Raft port is this far above its HTTP port. */
+};
 
 struct demo_node {
     char name[16];
@@ -47,15 +51,17 @@ struct demo {
     /* The URL of the demo's web page, or NULL if there is none.  The nodes are started with
      * --allow-origin for it. */
     const char *page;
+    uint16_t page_port;
 };
 
 /* The functions below that return a bool print an error before they return false, except for
  * demo_interrupted. */
 
 /* Initializes `demo`, creates its directory (a temporary one if `dir` is NULL), and chooses the
- * ports.  The first choice is the ports that an earlier run in this directory used.  The second is
- * consecutive ports starting at 8001 and at 9001, and the last is any free ports. */
-bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes);
+ * ports.  `port` is the first node's, and fails if it cannot be used.  If it is 0, the first choice
+ * is the ports that an earlier run in this directory used.  The second is consecutive ports
+ * starting at 8001 and at 9001, and the last is any free ports. */
+bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes, unsigned port);
 /* Routes the connections between the nodes through a relay that can cut them.  Call it before the
  * nodes start. */
 bool demo_add_network(struct demo *demo);

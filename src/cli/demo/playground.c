@@ -17,6 +17,7 @@
 #include <base/encoding/json.h>
 #include <base/err.h>
 #include <base/error_text.h>
+#include <base/os/clock.h>
 #include <base/slice.h>
 #include <cli/demo/demo_cluster.h>
 #include <http/http.h>
@@ -25,12 +26,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { PORT = 8000 };
-
 struct playground {
     struct demo *demo;
     struct http_server *server;
     char url[32], policy[512];
+    uint64_t started_ms; /* Lets an open page notice that another demo has taken its address. */
 };
 
 static void reply(struct http_request *request, const struct playground *playground, int status,
@@ -69,6 +69,7 @@ static void list_nodes(const struct playground *playground, struct http_request 
         char raft_addr[32];
         snprintf(raft_addr, sizeof raft_addr, "localhost:%u", node->raft_port);
         json_open(&out, NULL, '{');
+        json_u64(&out, "demo", playground->started_ms);
         json_text(&out, "name", node->name);
         json_text(&out, "url", node->url);
         json_text(&out, "raft_addr", raft_addr);
@@ -242,7 +243,8 @@ struct playground *playground_new(struct event_base *base, struct demo *demo)
     struct error_text why;
     enum err err = ERR_IO;
     playground->demo = demo;
-    static const int ports[] = { PORT, 0 }; /* With port 0, the kernel chooses a free one. */
+    playground->started_ms = clock_monotonic_ms();
+    const int ports[] = { demo->page_port, 0 }; /* With port 0, the kernel chooses a free one. */
     for (size_t i = 0; err != OK && i < sizeof ports / sizeof ports[0]; i++) {
         snprintf(address, sizeof address, "localhost:%d", ports[i]);
         config.address = address;

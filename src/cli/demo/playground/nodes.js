@@ -4,7 +4,7 @@ const REFRESH_MS = 200,
   ANSWER_MS = 5000,
   EVENTS_MAX = 100;
 
-// From the demo: name, url, raft_addr, state, witness, cut.  `status` is the node's last report, and `answers`
+// From the demo: demo, name, url, raft_addr, state, witness, cut.  `status` is the node's last report, and `answers`
 // says whether that is current.  `overwritten` is the end of its log that a leader last replaced.
 const processes = [];
 export const nodes = []; // the processes that have not been removed from the cluster
@@ -134,7 +134,7 @@ export async function refreshForever(draw) {
       pause = sleep(REFRESH_MS);
     demo.answers = listed !== null;
     // Another demo has taken the address.
-    if (listed && processes.length > 0 && listed.length !== processes.length) return location.reload();
+    if (listed && processes.length > 0 && listed[0].demo !== processes[0].demo) return location.reload();
     listed?.forEach(updateProcess);
     updateMembers();
     const asked = nodes.filter(node => node.state === "running" && !node.isAsked).map(askNode);
