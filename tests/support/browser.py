@@ -122,6 +122,12 @@ class Browser:
         if submit:
             self.press_enter()
 
+    def type(self, text):
+        """Presses each key wherever the focus and the caret are.  `fill` would select the field's text first."""
+        keys = [{"\t": "\ue004", "\n": "\ue007"}.get(key, key) for key in text]
+        actions = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
+        self.command("POST", "actions", {"actions": [{"type": "key", "id": "keyboard", "actions": actions}]})
+
     def devtools(self, command, **parameters):
         return self.command("POST", "goog/cdp/execute", {"cmd": command, "params": parameters})
 

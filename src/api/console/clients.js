@@ -1,8 +1,8 @@
 // Who does what in the whole cluster: each client's last minute, and the slowest recent requests.
 import { live, request } from "./api.js";
-import { display, displayName, fromText, member } from "./bytes.js";
+import { display, displayName, fromText, member, toText } from "./bytes.js";
 import { missingLines } from "./charts.js";
-import { $, address, failureNote, h, number, render, size, table, time } from "./dom.js";
+import { $, address, duration, failureNote, h, number, render, size, table, time } from "./dom.js";
 
 const ROWS_MAX = 100;
 
@@ -29,11 +29,21 @@ const clientRow = row =>
     cell("Limit", row.limit ?? "–"),
   );
 
+const PHASES = {
+  work_us: "the node's own work",
+  catch_up_us: "making sure that the node is up to date",
+  disk_us: "reading from the disk",
+  turn_us: "waiting for its turn",
+  forward_us: "waiting for the leader",
+  queue_us: "in the leader's queue",
+  replicate_us: "copying to a majority",
+  log_us: "writing the leader's log",
+};
+
 const phases = row =>
-  Object.entries(row)
-    .filter(([name, us]) => name.endsWith("_us") && name !== "took_us" && us > 0)
-    .map(([name, us]) => `${name.slice(0, -3)} ${micros(us)}`)
-    .join(", ");
+  Object.entries(PHASES)
+    .filter(([name]) => row[name] > 0)
+    .map(([name, text]) => h("div", {}, micros(row[name]), " ", h("span.faint", {}, text)));
 
 function slowRow(row) {
   const kind = ["key", "prefix", "start"].find(name => member(row, name) != null),
@@ -52,42 +62,107 @@ function slowRow(row) {
     ),
     cell("Size", lines(`${size(row.bytes_in)} in`, `${size(row.bytes_out)} out`)),
     cell("When", lines(time(row.time), `on ${row.member}`)),
-    cell("Time spent", phases(row) || "–"),
+    cell("Time spent", h("div", {}, phases(row))),
   );
 }
 
-const FIGURES = ["Time", "Requests", "Writes", "In", "Out", "Watches", "Connections", "Refused"];
+// `columns` has what each column is sorted by.  Figures begin with the largest, and names with the first.
+function sortedTable(columns, by, makeRow) {
+  const valueOf = Object.fromEntries(Object.entries(columns).map(([column, value]) => [column.split(".")[0], value]));
+  let isReversed = false;
+  return (rows, redraw) => {
+    const isText = typeof valueOf[by](rows[0]) === "string",
+      isDescending = isText === isReversed;
+    const compare = (a, b) => (isText ? a.localeCompare(b, "en", { numeric: true }) : a - b) * (isDescending ? -1 : 1);
+    const sorted = rows.toSorted((a, b) => compare(valueOf[by](a), valueOf[by](b)));
+    function choose(title) {
+      [by, isReversed] = [title, title === by && !isReversed];
+      redraw();
+    }
+    return [
+      table(Object.keys(columns), sorted.slice(0, ROWS_MAX).map(makeRow), { by, isDescending, choose }),
+      rows.length > ROWS_MAX &&
+        note(`And ${number(rows.length - ROWS_MAX)} more. Sort by another column to see others.`),
+    ];
+  };
+}
 
-const clientsTable = ({ clients }) => [
-  table(["Client", ...FIGURES.map(title => `${title}.number`), "Limit"], clients.slice(0, ROWS_MAX).map(clientRow)),
-  clients.length > ROWS_MAX && note(`And ${number(clients.length - ROWS_MAX)} more. For all: holdfast top | less`),
-];
+const clientsTable = sortedTable(
+  {
+    Client: row => row.client,
+    "Time.number": row => row.time_us,
+    "Requests.number": row => row.requests,
+    "Writes.number": row => row.writes,
+    "In.number": row => row.bytes_in,
+    "Out.number": row => row.bytes_out,
+    "Watches.number": row => row.watches,
+    "Connections.number": row => row.connections,
+    "Refused.number": row => row.refused,
+    Limit: row => row.limit ?? "",
+  },
+  "Time",
+  clientRow,
+);
 
-const slowTable = ({ requests }) =>
-  requests.length > 0
-    ? table(["Took", "Client", "Request", "Size", "When", "Time spent"], requests.map(slowRow))
-    : note("No recent requests.");
+const slowTable = sortedTable(
+  {
+    Took: row => row.took_us,
+    Client: row => row.client,
+    Request: row => row.route,
+    Size: row => row.bytes_in + row.bytes_out,
+    When: row => Date.parse(row.time),
+    "Time spent": row => row.work_us,
+  },
+  "Took",
+  slowRow,
+);
 
+// A node keeps its figures in memory.
+const youngLines = ({ members, seconds }) =>
+  members
+    .filter(member => member.seconds < seconds)
+    .map(
+      ({ name, seconds }) => `${name} started ${duration(1000 * seconds)} ago; its earlier requests are not counted.`,
+    );
+
+let chosen; // the client whose requests were shown last
+
+// With a `client`, the style sheet puts its requests first, and the table of clients has only its row.
 export function showClients(_, { client }, signal) {
+  let closed = !client && chosen;
+  chosen = client;
   render($("slow-title"), "Slowest recent requests", client && [" of ", h("span.mono", {}, display(client))]);
   render($("slow-actions"), client && h("a.button", { href: address("clients") }, "Show all clients"));
-  for (const [id, parameters, content] of [
-    ["clients", {}, clientsTable],
-    ["slow", { client }, slowTable],
+  for (const [id, parameters, rowsOf, makeTable] of [
+    ["clients", {}, ({ clients }) => clients.filter(row => !client || fromText(row.client) === client), clientsTable],
+    ["slow", { client }, ({ requests }) => requests, slowTable],
   ]) {
+    function draw(answer) {
+      const rows = rowsOf(answer),
+        content = rows.length > 0 ? makeTable(rows, () => draw(answer)) : note("No recent requests.");
+      render(
+        $(id),
+        missingLines(answer).map(line => h("p.note.bad", {}, line)),
+        youngLines(answer).map(note),
+        h("div", { "data-id": "table" }, content),
+      );
+    }
     render($(id), note("Loading …"));
     live(
       signal,
       async () => {
         const answer = await (await request("GET", `cluster/stats/${id}`, parameters, { signal })).json();
         signal.throwIfAborted();
-        render(
-          $(id),
-          missingLines(answer).map(line => h("p.note.bad", {}, line)),
-          content(answer),
-        );
+        draw(answer);
+        if (id !== "clients" || !closed) return;
+        const { hash } = clientLink(toText(closed) ?? "");
+        if (document.activeElement === document.body)
+          [...$(id).querySelectorAll("a")].find(a => a.hash === hash)?.focus();
+        closed = null;
       },
       failure => render($(id), failureNote(failure)),
     );
   }
+  if (client) $("slow-title").focus({ preventScroll: true });
+  document.documentElement.scrollTop = 0;
 }

@@ -47,10 +47,13 @@ function actions(member) {
     );
   return [
     member.role === "voter" &&
+      member.can_lead &&
+      !isSilent(member) &&
       offer("Make leader", `Make ${name} the leader?`, "Writes pause for a moment.", () =>
         post("cluster/leader", { to: member.id }),
       ),
     member.role === "learner" &&
+      !isSilent(member) &&
       offer("Make voter", `Give ${name} a vote?`, "It then counts towards the majority.", () =>
         send("POST", `${path}/promote`),
       ),
@@ -65,9 +68,9 @@ function actions(member) {
 }
 
 function lastHeard(member, info, ageMs) {
-  if (!info.from_leader) return "unknown";
-  if (isSilent(member) && member.last_contact_ms == null) return "not yet";
-  const ms = ageMs + (isSilent(member) ? member.last_contact_ms : 0);
+  const isInTouch = info.from_leader && !isSilent(member);
+  if (!isInTouch && member.last_contact_ms == null) return "unknown";
+  const ms = ageMs + (isInTouch ? 0 : member.last_contact_ms);
   return ms > 0 ? `${duration(ms)} ago` : "now";
 }
 

@@ -9,7 +9,7 @@ import { display, parseQuery } from "./bytes.js";
 import { updateCharts } from "./charts.js";
 import { showClients } from "./clients.js";
 import { showCluster, troubles, updateCluster } from "./cluster.js";
-import { $, counted, duration, h, render, time, usageLink } from "./dom.js";
+import { $, counted, duration, explain, h, render, time, usageLink } from "./dom.js";
 import { onSubmit } from "./form.js";
 import { showIdentities } from "./identities.js";
 import { leaveKeys, showKeys } from "./key_list.js";
@@ -101,6 +101,7 @@ function showAge() {
   const now = Date.now(),
     parts = identity && health.currentAt ? [health, ...shownViews()] : [];
   const isOutdated = parts.some(part => part.failure || now - part.currentAt > OVERDUE_MS),
+    failure = parts.find(part => part.failure)?.failure,
     since = Math.min(...parts.map(part => part.currentAt));
   document.body.classList.toggle("outdated", isOutdated);
   $("outdated").hidden = !isOutdated;
@@ -112,7 +113,7 @@ function showAge() {
       time(new Date(since).toISOString()),
       h("span", { "aria-hidden": "true" }, `, ${duration(now - since)} ago`), // or it is read out each second
       ". ",
-      !health.failure && parts.find(part => part.failure)?.failure.message,
+      !health.failure && failure && explain(failure),
     ],
   );
   if (parts.length > 0) showCluster(health.failure || now - health.currentAt > OVERDUE_MS ? now - health.currentAt : 0);

@@ -84,14 +84,33 @@ export const usageLink = onclick => h("a.underlined", { href: address("usage"), 
 export const badge = (kind, ...children) => h(`span.badge.${kind}`, {}, children);
 export const unseen = text => h("span.unseen", {}, text);
 
-// A failure's message, without the parts of its hint that are meant for those who write HTTP requests.
+// The pages that do what a hint's command does.
+const PAGES = {
+  usage: "Usage",
+  quota: "Usage",
+  member: "Cluster",
+  lease: "Leases",
+  role: "Access",
+  token: "Access",
+};
+const COMMAND = /(with |: )?holdfast (usage|quota \w+|(?:member|lease|role|token) list|member remove \w+)/g;
+// Parts of a hint that are meant for those who write HTTP requests.  A restart does not end an outage.
+const OTHERS_ADVICE =
+  /\b(GET|PUT|POST|DELETE) \/|curl |[ ?]\w+=|\{"|Idempotency-|If-Match|holdfast-api|restart this node/i;
+
+// A failure's message, with a hint that suits the console.
 export function explain({ message, status }) {
   const [reason, hint] = message.split("\n");
   if (!status || !hint) return message;
   const advice = hint
     .split("; ")
-    .filter(part => !/\b(GET|PUT|POST|DELETE) \/|curl |[ ?]\w+=|\{"|Idempotency-|If-Match|holdfast-api/i.test(part));
-  return [reason, advice.join("; ")].join("\n").trim();
+    .filter(part => !OTHERS_ADVICE.test(part))
+    .join("; ")
+    .replace(COMMAND, (_, before, command, at) => {
+      const lead = { "with ": "on the", ": ": ": use the" }[before] ?? (at > 0 ? "the" : "The");
+      return `${lead} ${PAGES[command.split(" ")[0]]} page`;
+    });
+  return [reason, advice].join("\n").trim();
 }
 
 export const failureNote = failure => h("p.note.faint", { role: "alert" }, explain(failure));
@@ -113,7 +132,8 @@ export const empty = (symbol, title, ...text) =>
   h("div.empty", {}, icon(symbol), h("p", {}, h("strong", {}, title)), h("p", {}, text));
 
 // A column is "Title" or "Title.class"; with the class "actions", only screen readers get the title.
-export const table = (columns, rows) =>
+// `order` is for a table that the user can sort: { by, isDescending, choose(title) }.
+export const table = (columns, rows, order) =>
   h(
     "table",
     {},
@@ -123,15 +143,20 @@ export const table = (columns, rows) =>
       h(
         "tr",
         {},
-        columns
-          .map(column => column.split("."))
-          .map(([title, ...classes]) =>
-            h(["th", ...classes].join("."), { scope: "col" }, classes.includes("actions") ? unseen(title) : title),
-          ),
+        columns.map(column => heading(column, order)),
       ),
     ),
     h("tbody", {}, rows),
   );
+
+function heading(column, order) {
+  const [title, ...classes] = column.split(".");
+  return h(
+    ["th", ...classes].join("."),
+    { scope: "col", "aria-sort": order?.by === title && (order.isDescending ? "descending" : "ascending") },
+    classes.includes("actions") ? unseen(title) : order ? button(".sort", title, () => order.choose(title)) : title,
+  );
+}
 
 export const facts = entries =>
   Object.entries(entries)
@@ -189,8 +214,8 @@ setInterval(() => {
 let lastAnswer = Promise.resolve();
 export const ask = (...question) => (lastAnswer = lastAnswer.then(() => showQuestion(...question)));
 
-// Without `yes`, the dialog only informs.
-function showQuestion(title, text, { yes, danger = false } = {}) {
+// Resolves to true for the button `yes`, and to "other" for the button `other`.  Without `yes`, the dialog only informs.
+function showQuestion(title, text, { yes, other, danger = false } = {}) {
   const dialog = $("question");
   render($("question-title"), title);
   render($("question-text"), text);
@@ -200,10 +225,13 @@ function showQuestion(title, text, { yes, danger = false } = {}) {
     hidden: !yes,
     className: danger ? "destructive" : "primary",
   });
+  Object.assign($("question-other"), { textContent: other || "", hidden: !other });
   dialog.returnValue = "";
   dialog.showModal();
   return new Promise(resolve =>
-    dialog.addEventListener("close", () => resolve(dialog.returnValue === "yes"), { once: true }),
+    dialog.addEventListener("close", () => resolve({ yes: true, other: "other" }[dialog.returnValue] ?? false), {
+      once: true,
+    }),
   );
 }
 

@@ -250,6 +250,7 @@ export function showKeys(view, { prefix = "", from, before, find, key }, signal)
   const [writable] = allowedParts("write", prefixRange(folderOf(prefix)));
   Object.assign($("new-key"), { hidden: !writable, onclick: () => newKey(writable.start) });
   $("key").hidden = !selected;
+  $("pattern-hint").hidden = !prefix.includes("*");
   for (const link of $("browser").querySelectorAll("a.entry")) {
     const { id } = link.closest("[data-id]").dataset;
     link.ariaCurrent = isSelected(id) ? "true" : null;

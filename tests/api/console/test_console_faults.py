@@ -31,8 +31,9 @@ return import(`./ui/charts.js#${Math.random()}`).then(({ addSample, showCharts }
 # Answers the requests whose address begins with arguments[0] with 503, until `refused` is cleared.
 REFUSE = """const send = fetch;
 window.refused = arguments[0];
+const error = { message: "too busy", hint: arguments[1] };
 window.fetch = (url, options) => refused && url.startsWith(refused)
-    ? Promise.resolve(Response.json({ error: { message: "too busy" } }, { status: 503 })) : send(url, options);"""
+    ? Promise.resolve(Response.json({ error }, { status: 503 })) : send(url, options);"""
 browser = None
 
 
@@ -95,13 +96,26 @@ class WholeCluster(Page):
             browser.open(f"{serving.url}/ui#/clients")
             browser.fill("#token", ROOT, submit=True)
             self.see("#clients", "search")
+            for order in ["root", "search"], ["search", "root"]:
+                browser.press("#clients .sort", "Client")
+                self.see_all("#clients [data-id^=identity] a", order)
+            self.see("#clients [aria-sort=descending] :focus", "Client")
             browser.press("#clients a", "search")
-            self.see("#slow-title", "of search")
+            self.see("#slow-title:focus", "of search")
+            self.see_all("#clients tbody th", ["search"])
+            browser.press("#slow-actions a")
+            self.see("#clients a:focus", "search")
+            browser.type("\n")
             self.see("#slow", "search/<b>x", f"on {leader.name}")
             other.kill()
             self.see("#clients", f"{other.name} is not counted", "search")
             self.see("#slow", f"{other.name} is not counted")
             self.review("clients")
+            browser.press("#slow-actions a")
+            self.see("#slow", "search/<b>x")
+            self.assertNotRegex(browser.text("#slow"), "/stats|/cluster/info|/status|whoami")
+            other.start()
+            self.see("#clients", f"{other.name} started", "earlier requests are not counted")
 
 
 class LostNode(Page):
@@ -208,6 +222,16 @@ class LostLeader(Page):
         self.see("#summary", "leads 3 members")
         self.gone("#stale")
 
+    def test_a_dead_leader_has_no_lag_and_is_not_offered_the_leadership(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
+            leader = cluster.wait_ready()
+            browser.open(f"{cluster.followers()[0].url}/ui#/cluster")
+            row = f"#members [data-id='{leader.status()['id']}']"
+            self.see(row, "leader", "now")
+            leader.kill()
+            self.see(row, "voter", "down", " ago")
+            self.see_all(f"{row} [data-label=Lag], {row} button", ["unknown", "Remove"])
+
     def test_the_focus_stays_on_the_member_that_was_made_leader(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
             browser.open(f"{cluster.wait_ready().url}/ui#/cluster")
@@ -243,6 +267,13 @@ class OneNode(Page, SharedCluster):
         browser.run("refused = null")
         self.listed("new", "old")
         self.gone("#outdated")
+
+    def test_a_refusal_for_want_of_a_majority_does_not_advise_a_restart(self):
+        browser.open(f"{self.node.url}/ui#/cluster")
+        hint = "use the root token; if there is none, restart this node with --root-token-file=FILE"
+        browser.run(REFUSE, "cluster/stats/", hint)
+        browser.press("#views a", "Clients")
+        self.see_all("#clients", ["Too busy\nUse the root token"])
 
     def test_charts_have_a_gap_where_nothing_was_measured(self):
         def lines(*readings):
