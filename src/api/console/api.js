@@ -195,24 +195,36 @@ const isTemporary = ({ status }) => status === 0 || status === 429 || status >= 
 // next call: a change in `range` since `revision`, a delay of `pollMs`, or both.  A view that is
 // slow to load waits longer.  After a temporary failure the view keeps what it shows, and the frame
 // says how old that is.
-export async function live(signal, load, showFailure) {
+//
+// Returns a function that loads the view at once.  Await it before reporting a change as done, so that
+// no button still acts on the old data.  Loads take turns, so an older one never replaces a newer one.
+export function live(signal, load, showFailure) {
   const view = {};
   liveViews.add(view);
   signal.addEventListener("abort", () => liveViews.delete(view));
-  while ((await untilVisible(), !signal.aborted)) {
-    const began = performance.now();
-    let next = {};
+  async function attempt() {
     try {
-      next = (await load()) ?? {};
+      signal.throwIfAborted();
+      const next = await load();
       Object.assign(view, { currentAt: Date.now(), failure: null });
+      return next;
     } catch (failure) {
       view.failure = failure;
       if (!isTemporary(failure)) view.currentAt = null;
       if (!signal.aborted && !view.currentAt) showFailure(failure);
     }
-    const pause = sleep(Math.min(5000, Math.max(PAUSE_MS, 3 * (performance.now() - began))));
-    if (signal.aborted || document.hidden) continue;
-    await (next.range ? untilChanged(view, next, signal) : sleep(next.pollMs ?? POLL_MS));
-    await pause;
   }
+  let turn = Promise.resolve();
+  const reload = () => (turn = turn.then(attempt));
+  (async () => {
+    while ((await untilVisible(), !signal.aborted)) {
+      const began = performance.now(),
+        next = (await reload()) ?? {};
+      const pause = sleep(Math.min(5000, Math.max(PAUSE_MS, 3 * (performance.now() - began))));
+      if (signal.aborted || document.hidden) continue;
+      await (next.range ? untilChanged(view, next, signal) : sleep(next.pollMs ?? POLL_MS));
+      await pause;
+    }
+  })();
+  return reload;
 }

@@ -1,9 +1,11 @@
 // The dialog that creates a key or changes its value.  Neither overwrites another client's write.
 import { may, ownPermissions } from "./access.js";
-import { send } from "./api.js";
-import { display, fromText, keyRange, parseKey, toArray } from "./bytes.js";
-import { $, h, keyAddress, toast, usageLink } from "./dom.js";
-import { checkboxes, expiryField, field, openForm, readExpiry } from "./form.js";
+import { absent, get, send } from "./api.js";
+import { display, fromText, keyRange, member, parseKey, toArray, toText } from "./bytes.js";
+import { difference } from "./diff.js";
+import { $, h, keyAddress, render, toast, usageLink } from "./dom.js";
+import { checkboxes, expiryField, nameField, openForm, readExpiry } from "./form.js";
+import { preview } from "./value.js";
 
 // A textarea turns every line end into "\n".  This gives each unchanged line its own end back, and
 // the others the end of the line before them.
@@ -20,8 +22,17 @@ function withLineEnds(text, original) {
   return lines.map(line => line + (end = ends.get(line)?.pop() ?? end)).join("") + last;
 }
 
+const titled = (title, content) => h("div", {}, h("h3", {}, title), content);
+
+const storedValue = stored =>
+  titled(
+    `Stored now, since revision ${stored.revision}`,
+    preview(member(stored, "value"), toText(member(stored, "value"))),
+  );
+
 // `text`: the present value, or null if it is binary.  `save` gets the FormData, and a function that
-// puts the new value with the given parameters.
+// puts the new value with the given parameters.  After a conflict, `conflict` gets the stored key, or
+// null if there is none.  It returns the `message`, and what the form shows of the `other` version.
 function open({ title, key, isNew, text, note, conflict, save }) {
   const value = h(
     "textarea",
@@ -33,7 +44,7 @@ function open({ title, key, isNew, text, note, conflict, save }) {
   openForm(
     title,
     [
-      field("Key", "key", { id: "editor-key", value: display(key), required: true, readonly: !isNew }),
+      nameField("Key", "key", { id: "editor-key", value: display(key), readonly: !isNew }),
       text !== null && h("label", {}, "Value", value),
       h(
         "div.pair",
@@ -42,6 +53,7 @@ function open({ title, key, isNew, text, note, conflict, save }) {
         isNew && expiryField("30s, 5m, 1h, 7d", { id: "editor-ttl" }),
       ),
       note,
+      h("div", { id: "editor-other" }),
     ],
     async (data, write) => {
       const body =
@@ -51,8 +63,11 @@ function open({ title, key, isNew, text, note, conflict, save }) {
       const put = parameters =>
         write
           .attempt(options => send("PUT", "kv", { ...parameters, raw: true }, { ...options, body }))
-          .catch(failure => {
-            throw ["condition_failed", "key_not_found"].includes(failure.code) ? new Error(conflict) : failure;
+          .catch(async failure => {
+            if (!["condition_failed", "key_not_found"].includes(failure.code)) throw failure;
+            const { message, other } = conflict(await get("kv", { key: parameters.key }).catch(absent));
+            render($("editor-other"), other);
+            throw new Error(message);
           });
       await save(data, put);
     },
@@ -80,7 +95,10 @@ export const newKey = prefix =>
         ),
       h("p.faint", {}, "In a key, \\xNN stands for any byte."),
     ],
-    conflict: "This key exists already: open it instead.",
+    conflict: stored => ({
+      message: "This key exists already: open it instead.",
+      other: stored && storedValue(stored),
+    }),
     async save(data, put) {
       const key = parseKey(data.get("key")),
         isBlind = may("write", keyRange(key)) && !may("read", keyRange(key)); // a condition needs both
@@ -95,16 +113,41 @@ export const newKey = prefix =>
     },
   });
 
-export const editKey = (key, item) =>
+// The choice is for one revision, so the next conflict needs a new one.
+const overwrite = (revision, text) =>
+  h(
+    "div",
+    { "data-id": revision },
+    checkboxes("To save anyway", "over", [[revision, text]], () => false),
+  );
+
+const editConflict = (item, stored) => ({
+  message: `The key was ${stored ? "changed" : "deleted"} meanwhile, so your value was not saved.`,
+  other: stored
+    ? [
+        h(
+          "div.pair",
+          {},
+          storedValue(stored),
+          titled("What was changed", difference(member(item, "value"), member(stored, "value"))),
+        ),
+        overwrite(stored.revision, `Replace revision ${stored.revision} with my value`),
+      ]
+    : !item.lease && overwrite(0, "Create the key again"),
+});
+
+export const editKey = (key, item, reload) =>
   open({
     title: "Edit the value",
     key,
     isNew: false,
     text: item.value ?? null,
     note: item.lease && h("p.faint", {}, "Saving does not change when the key expires."),
-    conflict: "The key was deleted or changed meanwhile. Copy your text, cancel, and open it again.",
-    async save(_, put) {
-      await put({ key, ttl: "keep", if_revision: item.revision });
+    conflict: stored => editConflict(item, stored),
+    async save(data, put) {
+      const revision = data.get("over") ?? item.revision;
+      await put({ key, ttl: revision === "0" ? null : "keep", if_revision: revision });
+      await reload();
       toast("The value was saved.");
     },
   });

@@ -1,4 +1,5 @@
 // A dialog with fields, which stays open until saving them succeeds.
+import { displayName } from "./bytes.js";
 import { $, ask, explain, h, render } from "./dom.js";
 import { Write, reasonOf } from "./write.js";
 
@@ -9,6 +10,29 @@ export const field = (label, name, attributes = {}) =>
     label,
     h("input", { name, autocomplete: "off", autocapitalize: "off", spellcheck: "false", ...attributes }),
   );
+
+// For a key, a prefix or a name.  Before saving an input with data-literal, the form asks about likely slips.
+export const nameField = (label, name, attributes) =>
+  field(label, name, { required: true, "data-literal": "", ...attributes });
+
+const SLIPS = [
+  [/\*/, "The star is an ordinary character here, and stands for no other text. A prefix needs none."],
+  [/^\s/, "It begins with a space, which would be part of the name."],
+  [/\s$/, "It ends with a space, which would be part of the name."],
+];
+
+// Returns false if the user wants to correct a name.
+async function confirmNames(form) {
+  for (const input of form.querySelectorAll("[data-literal]")) {
+    const slips = SLIPS.filter(([pattern]) => pattern.test(input.value)).map(([, text]) => h("p", {}, text));
+    if (slips.length === 0 || input.value === input.defaultValue) continue;
+    if (!input.checkVisibility({ visibilityProperty: true })) continue;
+    const text = [h("p.mono", {}, displayName(input.value)), slips];
+    if (!(await ask("Use this name exactly as typed?", text, { yes: "Use it" }))) return (input.focus(), false);
+    input.defaultValue = input.value; // asks only once
+  }
+  return true;
+}
 
 export const expiryField = (examples, attributes) =>
   field("Expires after", "ttl", { placeholder: `never, or ${examples}`, ...attributes });
@@ -35,7 +59,7 @@ export const select = (label, name, options, chosen) =>
   h(
     "select",
     { name, "aria-label": label },
-    options.map(([value, text]) => h("option", { value, selected: value === chosen }, text)),
+    options.map(([value, text]) => h("option", { value, "data-id": value, selected: value === chosen }, text)),
   );
 
 // Runs `save` when the form is submitted, once at a time, and shows its failure in `error`.
@@ -77,7 +101,7 @@ export function openForm(title, controls, save, { id = "form", advise = () => nu
   const dialog = $(id),
     error = h("p.bad", { id: `${id}-error`, role: "alert" }),
     fields = h("div.fields", {}, controls),
-    cancel = h("button", { id: `${id}-cancel`, type: "button", onclick: () => form.busy || dialog.close() }, "Cancel"),
+    cancel = h("button", { id: `${id}-cancel`, type: "button", onclick: leave }, "Cancel"),
     submit = h("button.primary", { id: `${id}-save` }, "Save");
   const form = h(
     "form",
@@ -97,6 +121,7 @@ export function openForm(title, controls, save, { id = "form", advise = () => nu
     submit.ariaDisabled = cancel.ariaDisabled = isBusy || null;
   }
   async function attempt(data) {
+    if (!(await confirmNames(form))) return;
     locked ??= { data, unlock: lock(fields) };
     if (document.activeElement.disabled) submit.focus();
     showBusy(true);
@@ -127,6 +152,8 @@ export function openForm(title, controls, save, { id = "form", advise = () => nu
   dialog.oncancel = event => (event.preventDefault(), leave());
   dialog.onclose = () => !dialog.open && dialog.querySelector("[type=password]") && dialog.replaceChildren();
   dialog.replaceChildren(form);
+  // A browser puts the caret in front of a preset text, such as the open folder.
+  for (const input of form.querySelectorAll("input:not([type])")) input.selectionStart = input.value.length;
   dialog.showModal();
 }
 

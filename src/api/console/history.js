@@ -4,6 +4,7 @@ import { get, post } from "./api.js";
 import { displayName, keyRange, member, toText } from "./bytes.js";
 import { difference } from "./diff.js";
 import { $, ask, badge, button, h, icon, render, time, toast } from "./dom.js";
+import { select } from "./form.js";
 import { downloadValue, preview } from "./value.js";
 import { writeOnce } from "./write.js";
 
@@ -29,10 +30,12 @@ export class KeyHistory {
   changes = [];
   #wanted = VERSIONS;
   #opened = new Map(); // by the id of a change: true or false, once the user has chosen
-  #differences = new Map(); // by the same
+  #compared = new Map(); // by the same: the id of the change that the user has chosen to compare it with
+  #differences = new Map(); // by the ids of both
 
-  constructor(key, signal) {
-    Object.assign(this, { key, signal });
+  // `reload` loads the key's view again.
+  constructor(key, signal, reload) {
+    Object.assign(this, { key, signal, reload });
   }
 
   // Returns the revision that the history reaches.  One more change than is shown is compared with.
@@ -54,7 +57,10 @@ export class KeyHistory {
     if (this.signal.aborted) return;
     const older = async () => {
       this.#wanted += VERSIONS;
-      await this.load();
+      await this.reload();
+    };
+    $("history").onchange = ({ target }) => {
+      this.#compared.set(target.closest("li").dataset.id, target.value);
       this.show();
     };
     render(
@@ -88,7 +94,8 @@ export class KeyHistory {
   #entry(i) {
     const change = this.changes[i],
       older = this.changes[i + 1];
-    const id = `${change.revision}.${change.version ?? 0}`,
+    const id = idOf(change),
+      chosen = this.changes.findIndex(other => idOf(other) === this.#compared.get(id)),
       isOpen = this.#opened.get(id) ?? i === 0;
     const isPut = change.type === "put",
       isNew = older ? older.type === "delete" : change.version === 1;
@@ -115,26 +122,44 @@ export class KeyHistory {
         this.restoreButton(i, ".restore", "Restore this version"),
       ),
       isOpen &&
-        (older || isNew
-          ? this.#difference(id, older, change)
-          : [h("p.faint", {}, "Earlier versions have been compacted."), isPut && this.#difference(id, null, change)]),
-      isOpen && isPut && i > 0 && this.#valueButtons(change),
+        (chosen >= 0
+          ? this.#difference(this.changes[Math.max(i, chosen)], this.changes[Math.min(i, chosen)])
+          : older || isNew
+            ? this.#difference(older, change)
+            : [h("p.faint", {}, "Earlier versions have been compacted."), isPut && this.#difference(null, change)]),
+      isOpen &&
+        isPut &&
+        h("div.version", { "data-id": "version" }, i > 0 && this.#valueButtons(change), this.#comparison(change)),
+    );
+  }
+
+  #comparison(change) {
+    const others = this.changes.filter(other => other !== change && other.type === "put");
+    const options = [["", "the version before"], ...others.map(other => [idOf(other), `revision ${other.revision}`])];
+    return (
+      others.length > 0 &&
+      this.changes.length > 2 &&
+      h(
+        "label",
+        {},
+        "Compare with",
+        select(`Compare with: revision ${change.revision}`, null, options, this.#compared.get(idOf(change))),
+      )
     );
   }
 
   #valueButtons(change) {
     const value = valueOf(change),
       label = `revision ${change.revision}`;
-    return h(
-      "div.version",
-      {},
+    return [
       button("", "Open", () => ask(`The value of ${label}`, h("div.whole", {}, preview(value, toText(value)))), label),
       button("", "Download", () => downloadValue(this.key, value, `revision-${change.revision}-`), label),
-    );
+    ];
   }
 
-  #difference(id, ...changes) {
-    if (!this.#differences.has(id)) this.#differences.set(id, difference(...changes.map(valueOf)));
+  #difference(older, newer) {
+    const id = `${older && idOf(older)} ${idOf(newer)}`;
+    if (!this.#differences.has(id)) this.#differences.set(id, difference(valueOf(older), valueOf(newer)));
     if (this.#differences.size > this.#wanted)
       this.#differences.delete([...this.#differences.keys()].find(other => other !== id));
     return this.#differences.get(id).cloneNode(true);
@@ -150,8 +175,10 @@ export class KeyHistory {
     const done = await writeOnce(options => post("revert", body, options));
     if (!done) return;
     if (done.skipped > 0) throw new Error("The key has a lease, or had one then, so it was left alone.");
+    await this.reload();
     toast(`The version of revision ${change.revision} was restored.`);
   }
 }
 
+const idOf = change => `${change.revision}.${change.version ?? 0}`;
 const valueOf = change => (change?.type === "put" ? member(change, "value") : null);

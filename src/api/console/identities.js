@@ -3,7 +3,7 @@ import { mayAdminister } from "./access.js";
 import { callEtcd, get, live, post, send } from "./api.js";
 import { authPath, displayName } from "./bytes.js";
 import { $, ask, badge, button, empty, failureNote, h, render, table, time, toast } from "./dom.js";
-import { checkboxes, expiryField, field, openForm, readExpiry } from "./form.js";
+import { checkboxes, expiryField, field, nameField, openForm, readExpiry } from "./form.js";
 import { editRole, roleTable } from "./roles.js";
 import { writeOnce } from "./write.js";
 
@@ -17,7 +17,7 @@ const passwordField = (label, required) =>
 const newToken = (roles, reload) =>
   openForm(
     "New token",
-    [field("Name", "name", { required: true }), roleChoices(roles), expiryField("1h, 30d")],
+    [nameField("Name", "name"), roleChoices(roles), expiryField("1h, 30d")],
     async (data, write) => {
       const body = { name: data.get("name"), roles: data.getAll("roles"), ttl: readExpiry(data) };
       const { name, token } = await write.attempt(options => post("auth/tokens", body, options));
@@ -39,8 +39,7 @@ function editIdentity(identity, roles, reload) {
   openForm(
     identity ? `Edit ${displayName(identity.name)}` : "New user",
     [
-      field("Name", "name", {
-        required: true,
+      nameField("Name", "name", {
         autocomplete: "username",
         value: identity?.name,
         readonly: Boolean(identity),
@@ -77,8 +76,8 @@ function editIdentity(identity, roles, reload) {
         await call("revoke", { name, role });
       }
       if (password && stored) await call("changepw", { name, password });
+      await reload();
       toast(`${displayName(name)} was saved.`);
-      reload();
     },
   );
 }
@@ -135,9 +134,7 @@ export function showIdentities(_view, _parameters, signal) {
   $("roles").parentElement.hidden = !mayAdminister("auth");
   if (!mayAdminister("auth"))
     return render($("identities"), empty("lock", "No access", "This needs the permission admin:auth."));
-  const showFailure = failure => signal.aborted || render($("identities"), failureNote(failure));
-  const reload = () => load().catch(showFailure),
-    byName = (a, b) => a.name.localeCompare(b.name);
+  const byName = (a, b) => a.name.localeCompare(b.name);
   async function load() {
     const [{ tokens }, listed] = await Promise.all([get("auth/tokens", {}, signal), get("auth/roles", {}, signal)]);
     const roles = listed.roles.map(({ role, ...rest }) => ({ name: role, ...rest })).sort(byName);
@@ -162,5 +159,5 @@ export function showIdentities(_view, _parameters, signal) {
       button("", "New user", () => editIdentity(null, roles, reload)),
     );
   }
-  live(signal, load, showFailure);
+  const reload = live(signal, load, failure => render($("identities"), failureNote(failure)));
 }

@@ -20,6 +20,7 @@ import {
 } from "./dom.js";
 import { editKey } from "./editor.js";
 import { KeyHistory } from "./history.js";
+import { LOCK_WARNING, lockOf } from "./leases.js";
 import { TEXT_SHOWN, downloadValue, preview } from "./value.js";
 import { writeOnce } from "./write.js";
 
@@ -45,25 +46,27 @@ function formatJson(text) {
   return result;
 }
 
-async function remove(key, item) {
+async function remove(key, item, reload) {
   const question = [
     h("span.mono", {}, display(key)),
     item.lease
       ? " has a lease, so it cannot be restored afterwards."
       : " can be restored for as long as its history is kept.",
+    item.lease && lockOf(key, item.lease) != null && ` It belongs to a lock. ${LOCK_WARNING}`,
   ];
   if (!(await ask("Delete this key?", question, { yes: "Delete", danger: true }))) return;
   $("key-title").focus(); // the button is about to disappear
-  if (await writeOnce(options => send("DELETE", "kv", { key, if_revision: item.revision }, options)))
-    toast("The key was deleted.");
+  if (!(await writeOnce(options => send("DELETE", "kv", { key, if_revision: item.revision }, options)))) return;
+  await reload();
+  toast("The key was deleted.");
 }
 
-function details(key, item, readAt = Date.now()) {
+function details(key, item, reload, readAt = Date.now()) {
   const value = member(item, "value"),
     writable = mayChange(keyRange(key));
   const text = toText(value),
     json = formatJson(text);
-  const toggle = () => ((formatsJson = !formatsJson), render($("key-details"), details(key, item, readAt)));
+  const toggle = () => ((formatsJson = !formatsJson), render($("key-details"), details(key, item, reload, readAt)));
   return [
     h(
       "dl.facts",
@@ -83,7 +86,10 @@ function details(key, item, readAt = Date.now()) {
       h("h3", {}, "Value ", item.value_b64 != null && badge("plain", "binary")),
       json && h("button", { type: "button", "aria-pressed": String(formatsJson), onclick: toggle }, "Format JSON"),
       button("", "Download", () => downloadValue(key, value)),
-      writable && [button("", "Edit", () => editKey(key, item)), button(".danger", "Delete", () => remove(key, item))],
+      writable && [
+        button("", "Edit", () => editKey(key, item, reload)),
+        button(".danger", "Delete", () => remove(key, item, reload)),
+      ],
     ),
     preview(value, (formatsJson && json) || text, "value"),
   ];
@@ -92,7 +98,7 @@ function details(key, item, readAt = Date.now()) {
 // `back`: the address of the list without this key.
 export function showKey(key, back, signal) {
   const range = keyRange(key),
-    history = new KeyHistory(key, signal);
+    history = new KeyHistory(key, signal, () => reload());
   const heading = state =>
     render(
       $("key-heading"),
@@ -108,7 +114,7 @@ export function showKey(key, back, signal) {
     render($("key-details"), empty("lock", "No access", "Your token may not read this key."));
     return;
   }
-  live(
+  const reload = live(
     signal,
     async () => {
       const revision = await history.load();
@@ -119,7 +125,7 @@ export function showKey(key, back, signal) {
       render(
         $("key-details"),
         item
-          ? details(key, item)
+          ? details(key, item, reload)
           : h(
               "div.bar",
               {},

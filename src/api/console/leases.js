@@ -47,7 +47,10 @@ const timeLeft = lease =>
 const mayRevoke = lease => lease?.keys.every(key => may("write", keyRange(key)));
 
 async function revoke(lease) {
-  const text = `This deletes ${counted(lease.keys_count, "key")}. Keys with a lease cannot be restored.`;
+  const text = [
+    `This deletes ${counted(lease.keys_count, "key")}. Keys with a lease cannot be restored.`,
+    lockNames(lease).length > 0 && ` ${LOCK_WARNING}`,
+  ];
   if (!(await ask("Revoke this lease?", text, { yes: "Revoke", danger: true }))) return;
   const { deleted } = await send("DELETE", `leases/${lease.lease}`);
   toast(`The lease has ended, and ${counted(deleted, "key")} with it.`);
@@ -55,10 +58,15 @@ async function revoke(lease) {
 
 // ---- locks: each holder and waiter has the key NAME/LEASE, so the leases lead to the names
 
-function lockNames({ lease, keys }) {
+// The name of the lock to which a key with this lease belongs, or null.
+export function lockOf(key, lease) {
   const suffix = `/${BigInt.asIntN(64, BigInt(`0x${lease}`)).toString(16)}`;
-  return keys.filter(key => key.endsWith(suffix)).map(key => key.slice(0, -suffix.length));
+  return key.endsWith(suffix) ? key.slice(0, -suffix.length) : null;
 }
+
+export const LOCK_WARNING = "A holder loses its lock, but may keep working until it notices.";
+
+const lockNames = ({ lease, keys }) => keys.map(key => lockOf(key, lease)).filter(name => name !== null);
 
 const lockPath = name => `locks/${encode(name).replaceAll("/", "%2F")}`;
 

@@ -2,9 +2,9 @@
 import { mayAdminister } from "./access.js";
 import { get, isStale, live, send } from "./api.js";
 import { display, encode, member, parseKey } from "./bytes.js";
-import { $, address, ask, badge, button, failureNote, h, number, render, size, table, toast } from "./dom.js";
-import { field, openForm } from "./form.js";
-import { writeOnce } from "./write.js";
+import { $, address, ask, badge, button, counted, failureNote, h, number, render, size, table, toast } from "./dom.js";
+import { field, nameField, openForm } from "./form.js";
+import { writeOnce, writeUnlessChanged } from "./write.js";
 
 const NEARLY_FULL = 0.9; // as in holdfast doctor
 const UNITS = {
@@ -31,7 +31,8 @@ function readLimit(text, units, complaint) {
   if (text.trim() === "") return undefined;
   const [, digits, unit] = /^(\d+(?:\.\d+)?) ?([a-z]*)$/.exec(text.trim().toLowerCase()) ?? [];
   const limit = Math.floor(digits * units[unit]);
-  if (!Number.isSafeInteger(limit) || limit < 1) throw new Error(complaint);
+  const splitsOne = units[unit] === 1 && digits.includes("."); // "1.000" may mean a thousand
+  if (!Number.isSafeInteger(limit) || limit < 1 || splitsOne) throw new Error(complaint);
   return limit;
 }
 
@@ -41,12 +42,18 @@ function exactSize(bytes) {
   return unit ? `${bytes / UNITS[unit.toLowerCase()]} ${unit}` : String(bytes);
 }
 
+// Equal for quotas with the same limits.
+const limitsOf = ({ max_bytes: bytes, max_keys: keys }) =>
+  [bytes && (exactSize(bytes).endsWith("B") ? exactSize(bytes) : counted(bytes, "byte")), keys && counted(keys, "key")]
+    .filter(Boolean)
+    .join(" and ");
+
 // `quota` is null for a new one.
 function editQuota(quota, suggested, reload) {
   openForm(
     quota ? `Quota of ${display(quota.prefix)}` : "New quota",
     [
-      !quota && field("Prefix", "prefix", { required: true, value: display(suggested), placeholder: "search/" }),
+      !quota && nameField("Prefix", "prefix", { value: display(suggested), placeholder: "search/" }),
       field("Size", "max_bytes", {
         value: quota?.max_bytes ? exactSize(quota.max_bytes) : "",
         placeholder: "no limit, or 1 GiB",
@@ -60,9 +67,16 @@ function editQuota(quota, suggested, reload) {
       };
       if (!limits.max_bytes && !limits.max_keys) throw new Error("Limit the size, the number of keys, or both.");
       const path = pathOf(quota?.prefix ?? parseKey(data.get("prefix")));
-      await write.attempt(options => send("PUT", path, { poll: "1s" }, { ...options, body: JSON.stringify(limits) }));
-      toast("The quota was saved.");
+      const change = { shown: quota, wanted: limits, meaningOf: limitsOf };
+      await writeUnlessChanged(write, path, { poll: "1s" }, change, stored =>
+        !quota
+          ? `A quota of ${limitsOf(stored)} exists already for this prefix: edit it instead.`
+          : stored
+            ? `The quota was changed meanwhile, to ${limitsOf(stored)}. Cancel, and edit the new version.`
+            : "The quota was removed meanwhile.",
+      );
       await reload();
+      toast("The quota was saved.");
     },
   );
 }
@@ -121,6 +135,5 @@ export function showQuotas(within, signal) {
         : h("p.note.faint", {}, "No prefix here has a quota."),
     );
   }
-  const reload = () => load().catch(() => {}); // the live view reports what is wrong
-  live(signal, load, failure => render($("quotas"), failureNote(failure)));
+  const reload = live(signal, load, failure => render($("quotas"), failureNote(failure)));
 }

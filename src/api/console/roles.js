@@ -1,10 +1,10 @@
 // The table of roles, and the dialog that edits one.
 import { ACCESS_NAMES, parsePermission } from "./access.js";
-import { absent, get, send } from "./api.js";
+import { send } from "./api.js";
 import { authPath, display, displayName, parseKey } from "./bytes.js";
 import { ask, badge, button, counted, h, icon, size, table, toast } from "./dom.js";
-import { checkboxes, field, openForm, select } from "./form.js";
-import { writeOnce } from "./write.js";
+import { checkboxes, field, nameField, openForm, select } from "./form.js";
+import { writeOnce, writeUnlessChanged } from "./write.js";
 
 const SCOPES = [
   ["prefix", "Prefix"],
@@ -38,6 +38,7 @@ function permissionFields(scope, { start, end }, access) {
     h("input", {
       name,
       "aria-label": label,
+      "data-literal": "",
       value: display(value ?? ""),
       placeholder,
       autocomplete: "off",
@@ -94,7 +95,6 @@ const readLimits = data =>
 
 // Equal for roles that allow the same, whichever way their permissions are written.
 const meaningOf = role =>
-  role &&
   JSON.stringify([
     onKeys(role)
       .map(({ range, access }) => JSON.stringify([range, access]))
@@ -112,25 +112,23 @@ export function editRole(role, reload) {
   openForm(
     role ? `Edit ${displayName(role.name)}` : "New role",
     [
-      !role && field("Name", "name", { required: true }),
+      !role && nameField("Name", "name"),
       h("fieldset", {}, h("legend", {}, "Keys"), role && onKeys(role).map(storedFields), add),
       checkboxes("May administer", "admin", AREAS, area => role !== null && administers(role, area)),
       limitFields(role),
     ],
     async (data, write) => {
       const path = authPath("role", role?.name ?? data.get("name")),
-        wanted = { permissions: readPermissions(data), ...readLimits(data) },
-        stored = meaningOf(await get(path).catch(absent));
-      if (stored === meaningOf(role))
-        await write.attempt(options => send("PUT", path, {}, { ...options, body: JSON.stringify(wanted) }));
-      else if (!write.isInDoubt || stored !== meaningOf(wanted))
-        throw new Error(
-          role
+        wanted = { permissions: readPermissions(data), ...readLimits(data) };
+      await writeUnlessChanged(write, path, {}, { shown: role, wanted, meaningOf }, stored =>
+        !role
+          ? "This role exists already: edit it instead."
+          : stored
             ? "The role was changed meanwhile. Cancel, and edit the new version."
-            : "This role exists already: edit it instead.",
-        );
+            : "The role was deleted meanwhile.",
+      );
+      await reload();
       toast("The role was saved.");
-      reload();
     },
   );
 }

@@ -1,19 +1,44 @@
 // Deletes many keys, and undoes one revision.  Each shows first what it would do.
 // A scope is { key }, { prefix }, or {} for all keys.
 import { get, send } from "./api.js";
-import { display, member } from "./bytes.js";
+import { display, keyRange, member } from "./bytes.js";
 import { ask, counted, h, number, toast } from "./dom.js";
+import { LOCK_WARNING, lockOf } from "./leases.js";
 import { writeOnce } from "./write.js";
 
 const timeout = "60s"; // millions of keys take longer than the default
+const KEYS_CHECKED = 10_000,
+  NAMES_SHOWN = 100;
 
 const mono = key => h("span.mono", {}, display(key));
 
+// Finds the keys with a lease among the first KEYS_CHECKED.
+async function readLeased({ key, prefix }) {
+  const leased = [];
+  let checked = 0,
+    page;
+  do {
+    page = await get("kv", { ...(key ? keyRange(key) : { prefix }), keys_only: true, cursor: page?.cursor });
+    leased.push(...page.kvs.filter(item => item.lease).map(item => ({ ...item, key: member(item, "key") })));
+    checked += page.kvs.length;
+  } while (page.more && checked < KEYS_CHECKED);
+  return { leased, checked, more: page.more };
+}
+
 // Returns whether it has deleted.
 export async function deleteKeys({ key, prefix }) {
-  const { count } = key ? { count: 1 } : await get("kv", { prefix, count_only: true, timeout });
+  const { leased, checked, more } = await readLeased({ key, prefix });
+  const { count } = more ? await get("kv", { prefix, count_only: true, timeout }) : { count: checked };
+  const locks = [...new Set(leased.map(item => lockOf(item.key, item.lease)))].filter(name => name !== null);
   const text = [
     h("p", {}, key ? "This deletes " : "This deletes every key that begins with ", mono(key ?? prefix)),
+    section(locks.length, `will be broken. ${LOCK_WARNING}`, locks, "lock"),
+    section(
+      leased.length,
+      "cannot be restored, because of a lease or a time to live:",
+      leased.map(item => item.key),
+    ),
+    more && h("p", {}, `Only the first ${number(checked)} keys were checked for locks and leases.`),
     h(
       "p",
       {},
@@ -28,14 +53,15 @@ export async function deleteKeys({ key, prefix }) {
 
 const keysOf = (result, action) => result.keys.filter(one => one.action === action).map(one => member(one, "key"));
 
-const section = (count, text, keys) =>
+const section = (count, text, keys, noun = "key") =>
   count > 0 && [
-    h("p", {}, h("strong", {}, counted(count, "key")), ` ${text}`),
+    h("p", {}, h("strong", {}, counted(count, noun)), ` ${text}`),
     h(
       "ul.names",
       { tabindex: 0 },
-      keys.map(key => h("li", {}, mono(key))),
-      count > keys.length && h("li.faint", {}, `and ${number(count - keys.length)} more`),
+      keys.slice(0, NAMES_SHOWN).map(key => h("li", {}, mono(key))),
+      count > Math.min(keys.length, NAMES_SHOWN) &&
+        h("li.faint", {}, `and ${number(count - Math.min(keys.length, NAMES_SHOWN))} more`),
     ),
   ];
 

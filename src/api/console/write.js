@@ -1,5 +1,6 @@
 // A change that is made at most once, however often it is sent.  If the node does not say what became
 // of an attempt, the change is "in doubt", and the next attempt has the same idempotency key.
+import { absent, get, send } from "./api.js";
 import { fromArray } from "./bytes.js";
 import { ask, h } from "./dom.js";
 
@@ -32,6 +33,19 @@ export const reasonOf = failure => failure.message.split("\n")[0];
 function withoutRetry(failure) {
   if (failure.outcome !== "unknown") throw failure;
   throw new Error(`${reasonOf(failure)}\nIt is not known whether the change was made. Look before you try again.`);
+}
+
+// Puts `wanted` at `path`, unless what is stored there differs from what the form has `shown`, which is null
+// for something new.  It then throws the text that `conflict` returns for what is stored.
+// The node has no conditions for roles and quotas, so a change between the two requests goes unnoticed.
+export async function writeUnlessChanged(write, path, parameters, { shown, wanted, meaningOf }, conflict) {
+  const stored = await get(path).catch(absent),
+    isStored = other => (stored && meaningOf(stored)) === (other && meaningOf(other));
+  if (isStored(shown))
+    return write.attempt(options => send("PUT", path, parameters, { ...options, body: JSON.stringify(wanted) }));
+  const wasSaved = write.isInDoubt && isStored(wanted);
+  write.isInDoubt = false;
+  if (!wasSaved) throw new Error(conflict(stored));
 }
 
 // For a change without a form.  Returns null if the user gives up while it is in doubt.

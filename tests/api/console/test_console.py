@@ -228,7 +228,8 @@ class Keys(Page, SharedCluster):
         self.see("#editor")
         ask(self.node, "DELETE", f"/leases/{lease}")
         browser.press("#editor-save")
-        self.see("#editor-error", "changed meanwhile")
+        self.see("#editor-error", "deleted meanwhile")
+        self.gone("#editor [name=over]")
         browser.press("#editor-cancel")
         self.see("#history", "deleted")
         self.gone(".restore")
@@ -553,6 +554,7 @@ class Tokens(Page):
         self.submit(name="app")
         self.see("#form-error", "exists already")
         browser.press("#form button", "Cancel")
+        self.confirm("Discard your changes?")
         permissions = [
             {"key_b64": "/wA=", "access": "write-only"},
             {"start": "m", "end": "p", "access": "write"},

@@ -46,6 +46,19 @@ return import("./ui/search.js").then(({ nextSpelling, searchTest }) => {
         });
 });
 """
+# Each read of a key or of the roles takes a while, as on a slow node.
+SLOW_READS = """
+const original = fetch;
+window.fetch = async (url, options) => {
+    const response = await original(url, options);
+    if (options.method === "GET" && /^(kv|history|auth.roles|quotas)/.test(url))
+        await new Promise(resolve => setTimeout(resolve, 300));
+    return response;
+};
+"""
+EXPLAIN = (
+    'return import("./ui/dom.js").then(({ explain }) => explain({ status: 400, message: `No\\n${arguments[0]}` }))'
+)
 DIFFERENCE = 'return import("./ui/diff.js").then(({ difference }) => difference(...arguments).textContent)'
 browser = None
 
@@ -153,6 +166,32 @@ class Editor(Page, SharedCluster):
         self.gone("#editor")
         self.gone("#question")
         self.assertEqual(self.item("escape"), ("old", 1))
+
+    def test_a_conflict_shows_the_other_version_and_keeps_the_text(self):
+        self.fill_keys(["contested"])
+        self.edit("contested", "mine")
+        for theirs in "first of theirs", "second of theirs":
+            revision = self.db.put("contested", theirs)
+            browser.press("#editor-save")
+            self.see("#editor-other", theirs, f"Replace revision {revision}")
+            self.assertEqual(self.item("contested")[0], theirs)
+            browser.focus("#editor [name=over]")
+            browser.type(" ")
+        self.review("conflict")
+        browser.press("#editor-cancel")
+        self.see("#question", "Discard your changes?")
+        browser.press("#question-no")
+        browser.press("#editor-save")
+        self.see_all("#value", ["mine"])
+
+        self.gone("#editor")
+        self.edit("contested", "again")
+        self.db.delete("contested")
+        browser.press("#editor-save")
+        browser.focus("#editor [name=over]")
+        browser.type(" \n")
+        self.gone("#editor")
+        self.assertEqual(self.item("contested"), ("again", 1))
 
     def test_a_new_key_never_expires_and_errors_name_the_field(self):
         self.open("keys?prefix=never/")
@@ -330,6 +369,32 @@ class Views(Page, SharedCluster):
         browser.press("#history li:nth-child(2) .change")
         self.review("far-changes")
 
+    def test_any_two_versions_are_compared(self):
+        first, _, third, _ = (self.db.put("versions", value) for value in ("one", "two", "three", "four"))
+        self.open("keys?key=versions")
+        self.see_all("#history .diff > div", ["removed: three", "added: four"])
+        browser.focus("#history select")
+        browser.type(f"revision {first}")
+        self.see_all("#history .diff > div", ["removed: one", "added: four"])
+        self.review("compare")
+        browser.press("#history .change")
+        browser.press("#history li:last-child .change")
+        browser.focus("#history li:last-child select")
+        browser.type(f"revision {third}")
+        self.see_all("#history .diff > div", ["removed: one", "added: three"])
+
+    def test_hints_name_the_page_that_does_what_a_command_does(self):
+        self.open("keys")
+        for hint, expected in (
+            ("Delete keys (see holdfast usage)", "Delete keys (see the Usage page)"),
+            ("Raise the limit with holdfast quota set", "Raise the limit on the Usage page"),
+            ("holdfast member list shows all ids", "The Cluster page shows all ids"),
+            ("Remove it first: holdfast member remove 00ff", "Remove it first: use the Cluster page"),
+            ("Delete a role; to see them: holdfast role list", "Delete a role; to see them: use the Access page"),
+            ("See holdfast doctor", "See holdfast doctor"),
+        ):
+            self.assertEqual(browser.run(EXPLAIN, hint), f"No\n{expected}")
+
     def test_a_difference_says_what_it_leaves_out(self):
         def moved(n):
             """The first n of 3000 lines move to the end, which takes 2n edits."""
@@ -351,6 +416,7 @@ class Views(Page, SharedCluster):
         self.open("keys")
         browser.fill("#find-key", "Services/*/svc-77")
         self.see_all("#matches .mono", sorted(keys))
+        self.see("#pattern-hint", "* stops at a slash")
         self.db.delete("services/us/svc-77")
         self.see_all("#matches .mono", keys[:2])
         browser.fill("#find-key", "*/ä*/")
@@ -393,6 +459,89 @@ class Access(Page):
             set_role(self.node, name, *permissions)
         self.open(address)
         browser.fill("#token", make_token(self.node, name, name)["token"] if name else ROOT, submit=True)
+
+    def limits(self, prefix):
+        quota = ask(self.node, "GET", f"/quotas/{prefix}").json()
+        return quota["max_bytes"], quota["max_keys"]
+
+    def test_deleting_a_folder_names_its_locks_and_what_cannot_return(self):
+        self.fill_keys([f"work/a/{i}" for i in range(1500)])
+        self.db.put("work/session", "1", ttl=3600)
+        ask(self.node, "POST", "/locks/work/nightly?ttl=1h")
+        self.sign_in("keys?prefix=work/", "work", {"prefix": "work/", "access": "write"})
+        browser.press("#folder-actions button")
+        self.see("#question", "1,502 keys?", "1 lock will be broken", "2 keys cannot be restored", "work/session")
+        self.review("delete-locks")
+
+    def test_typing_continues_the_open_folder_and_slips_are_questioned(self):
+        self.sign_in("keys?prefix=same/", "same", {"prefix": "same/", "access": "write"})
+        browser.press("#new-key")
+        browser.type("timeout \t5s")
+        browser.press("#editor-save")
+        self.see("#question", r"same/timeout\x20", "ends with a space")
+        browser.type("\n")  # Cancel
+        self.see("#editor-key:focus")
+        browser.type("\ue003\n")  # Backspace
+        self.see_all("#key-title", ["same/timeout"])
+        self.assertEqual([(item.key, item.text) for item in self.db.list("same/")], [("same/timeout", "5s")])
+
+    def test_a_star_or_a_space_in_a_quota_or_a_role_is_questioned(self):
+        self.addCleanup(ask, self.node, "DELETE", "/quotas/star/*")
+        self.sign_in("usage?prefix=star/")
+        browser.press("#quotas-actions button")
+        browser.type("*\t\t1.000\n")
+        self.confirm("star/*", "ordinary character")
+        self.see("#form-error", "like 100000")
+        browser.fill("#form [name=max_keys]", "1000", submit=True)
+        self.gone("#form")
+        self.assertEqual(self.limits("star/*"), (None, 1000))
+
+        self.open("access")
+        browser.press("#role-actions button")
+        browser.type("starred \t\nstar/*\n")
+        self.confirm(r"starred\x20")
+        self.see("#question", "star/*")
+        browser.type("\n")  # Cancel
+        self.see("#form [name=key]:focus")
+        self.assertEqual(ask(self.node, "GET", "/auth/roles/starred%20").status, 404)
+
+    def test_a_quota_that_the_form_has_not_shown_is_not_replaced(self):
+        ask(self.node, "PUT", "/quotas/taken/", {"max_bytes": 2**20})
+        self.addCleanup(ask, self.node, "DELETE", "/quotas/taken/")
+        self.sign_in("usage", "operator", {"admin": ["operate"]})
+        browser.press("#quotas-actions button")
+        browser.type("taken/\t\t5\n")
+        self.see("#form-error", "1 MiB exists already")
+        browser.press("#form-cancel")
+        self.confirm("Discard")
+        browser.press("#quotas [data-id='taken/'] button", "Edit")
+        ask(self.node, "PUT", "/quotas/taken/", {"max_bytes": 2**21})
+        browser.type("\t5\n")
+        self.see("#form-error", "changed meanwhile, to 2 MiB")
+        self.assertEqual(self.limits("taken/"), (2**21, None))
+        ask(self.node, "DELETE", "/quotas/taken/")
+        browser.type("\n")
+        self.see("#form-error", "removed meanwhile")
+
+    def test_edit_right_after_a_save_shows_what_was_saved(self):
+        self.fill_keys(["again/key"])
+        ask(self.node, "PUT", "/quotas/again/", {"max_keys": 5})
+        self.addCleanup(ask, self.node, "DELETE", "/quotas/again/")
+        self.sign_in("keys", "again", {"prefix": "again/", "access": "write"}, {"admin": ["operate", "auth"]})
+        self.see("#identity", "again")
+        browser.run(SLOW_READS)
+        for address, row, dialog, name in (
+            ("keys?key=again/key", "#key", "#editor", "value"),
+            ("usage", "#quotas [data-id='again/']", "#form", "max_keys"),
+            ("access", "#roles [data-id=again]", "#form", "rate"),
+        ):
+            self.open(address)
+            for before, typed in (None, "7000"), ("7000", "8000"):
+                browser.press(f"{row} button", "Edit")
+                self.assertIn(before, (None, text_of(f"{dialog} [name={name}]")), address)
+                browser.fill(f"{dialog} [name={name}]", typed)
+                browser.press(f"{dialog}-save")
+                self.gone(dialog)
 
     def test_an_operator_sets_changes_and_removes_a_quota(self):
         def limits():
@@ -477,7 +626,7 @@ class Access(Page):
         browser.press("#role-actions button")
         browser.fill("#form [name=name]", "team")
         browser.press("#form button", "Add a permission")
-        browser.fill("#form [name=key]", "team-a/ ")
+        browser.fill("#form [name=key]", r"team-a/\x20")
         browser.press("#form button", "Add a permission")
         second = "#form .permission:nth-of-type(2)"
         for scope, missing in ("prefix", "prefix"), ("key", "key"), ("from", "start"), ("range", "start"):
