@@ -1,4 +1,5 @@
 /* revocation.c - a certificate is revoked if any list by its issuer's key has its serial number.
+ * Only a suspension (certificateHold) can end, by a later list of the same scope.
  *
  * OpenSSL's own check asks for more: a proof that each certificate is not revoked, by a current
  * list with the right scope.  A list that is expired, early by our clock, or for another
@@ -32,6 +33,106 @@ static bool is_of_same_key(X509_CRL *list, X509 *certificate, const X509 *issuer
     return is_same;
 }
 
+/* ---- complete lists and delta lists (RFC 5280, section 5.2.4) */
+
+static bool is_delta(const X509_CRL *list)
+{
+    return X509_CRL_get_ext_by_NID(list, NID_delta_crl, -1) >= 0;
+}
+
+static bool has_same_extension(const X509_CRL *a, const X509_CRL *b, int nid)
+{
+    X509_EXTENSION *of_a = X509_CRL_get_ext(a, X509_CRL_get_ext_by_NID(a, nid, -1));
+    X509_EXTENSION *of_b = X509_CRL_get_ext(b, X509_CRL_get_ext_by_NID(b, nid, -1));
+    if (of_a == NULL || of_b == NULL)
+        return of_a == of_b;
+    return ASN1_OCTET_STRING_cmp(X509_EXTENSION_get_data(of_a), X509_EXTENSION_get_data(of_b)) == 0;
+}
+
+/* Lists of one issuer, key and scope share a sequence of numbers (sections 5.2.3 and 6.3.3). */
+static bool is_same_series(const X509_CRL *a, const X509_CRL *b)
+{
+    return X509_CRL_cmp(a, b) == 0 && /* It compares the issuers. */
+           has_same_extension(a, b, NID_authority_key_identifier) &&
+           has_same_extension(a, b, NID_issuing_distribution_point);
+}
+
+/* Returns true if the number of `list` exceeds the number `nid` of `other` by at least `margin`,
+ * which is 0 or 1.  Returns false if either number is missing. */
+static bool is_numbered_from(const X509_CRL *list, const X509_CRL *other, int nid, int margin)
+{
+    ASN1_INTEGER *number = X509_CRL_get_ext_d2i(list, NID_crl_number, NULL, NULL);
+    ASN1_INTEGER *bound = X509_CRL_get_ext_d2i(other, nid, NULL, NULL);
+    bool is_from = number != NULL && bound != NULL && ASN1_INTEGER_cmp(number, bound) >= margin;
+    ASN1_INTEGER_free(number);
+    ASN1_INTEGER_free(bound);
+    return is_from;
+}
+
+static bool is_later(const X509_CRL *list, const X509_CRL *other)
+{
+    return is_numbered_from(list, other, NID_crl_number, 1);
+}
+
+/* Returns true if `complete` has all that `delta` leaves out. */
+static bool is_base_of(const X509_CRL *complete, const X509_CRL *delta)
+{
+    return !is_delta(complete) && is_same_series(complete, delta) &&
+           is_numbered_from(complete, delta, NID_delta_crl, 0);
+}
+
+/* ---- checking a certificate */
+
+enum listing { UNLISTED, RELEASED, ON_HOLD, REVOKED };
+
+static enum listing listing_of(X509_CRL *list, X509 *certificate)
+{
+    X509_REVOKED *entry;
+    int found = X509_CRL_get0_by_cert(list, &entry, certificate);
+    if (found != 1)
+        return found == 0 ? UNLISTED : RELEASED; /* The reason is removeFromCRL. */
+    ASN1_ENUMERATED *reason = X509_REVOKED_get_ext_d2i(entry, NID_crl_reason, NULL, NULL);
+    bool is_hold = reason != NULL && ASN1_ENUMERATED_get(reason) == CRL_REASON_CERTIFICATE_HOLD;
+    ASN1_ENUMERATED_free(reason);
+    return is_hold ? ON_HOLD : REVOKED;
+}
+
+/* A failed reload adds lists that revocation_check has refused.  Those may revoke, but only a list
+ * with a good signature may end a suspension.  Without `issuer`, there is no key to check it. */
+static bool may_release(X509_CRL *list, const X509 *issuer)
+{
+    ERR_set_mark();
+    bool may = issuer == NULL || X509_CRL_verify(list, X509_get0_pubkey(issuer)) == 1;
+    ERR_pop_to_mark();
+    return may;
+}
+
+/* Returns true if the newest complete list and its newest delta list, taken together, are later
+ * than `holding` and no longer have the certificate (section 6.3.3, steps i to k). */
+static bool has_hold_ended(X509_CRL *holding, const STACK_OF(X509_CRL) *lists, X509 *certificate,
+                           const X509 *issuer)
+{
+    X509_CRL *complete = NULL;
+    for (int i = 0; i < sk_X509_CRL_num(lists); i++) {
+        X509_CRL *list = sk_X509_CRL_value(lists, i);
+        if (!is_delta(list) && is_same_series(list, holding) &&
+            (complete == NULL ? is_numbered_from(list, list, NID_crl_number, 0)
+                              : is_later(list, complete)) &&
+            may_release(list, issuer))
+            complete = list;
+    }
+    X509_CRL *newest = complete;
+    for (int i = 0; complete != NULL && i < sk_X509_CRL_num(lists); i++) {
+        X509_CRL *list = sk_X509_CRL_value(lists, i);
+        if (is_base_of(complete, list) && is_later(list, newest) && may_release(list, issuer))
+            newest = list;
+    }
+    if (newest == NULL || !is_later(newest, holding))
+        return false;
+    enum listing listing = listing_of(newest, certificate);
+    return (listing != UNLISTED ? listing : listing_of(complete, certificate)) <= RELEASED;
+}
+
 static bool is_listed(const X509_STORE_CTX *verification, X509 *certificate, const X509 *issuer)
 {
     STACK_OF(X509_CRL) *lists =
@@ -39,9 +140,9 @@ static bool is_listed(const X509_STORE_CTX *verification, X509 *certificate, con
     bool found = false;
     for (int i = 0; !found && i < sk_X509_CRL_num(lists); i++) {
         X509_CRL *list = sk_X509_CRL_value(lists, i);
-        /* The result 2 is an entry of a delta list that ends a suspension. */
-        found = X509_CRL_get0_by_cert(list, NULL, certificate) == 1 &&
-                is_of_same_key(list, certificate, issuer);
+        enum listing listing = listing_of(list, certificate);
+        found = listing >= ON_HOLD && is_of_same_key(list, certificate, issuer) &&
+                (listing == REVOKED || !has_hold_ended(list, lists, certificate, issuer));
     }
     sk_X509_CRL_pop_free(lists, X509_CRL_free);
     return found;
@@ -149,18 +250,11 @@ static bool may_revoke_unseen(const X509_CRL *list, const STACK_OF(X509) *author
     return may;
 }
 
-static bool is_delta(const X509_CRL *list)
+static bool lacks_base(const X509_CRL *delta, const STACK_OF(X509_CRL) *lists)
 {
-    return X509_CRL_get_ext_by_NID(list, NID_delta_crl, -1) >= 0;
-}
-
-static bool lacks_base(const X509_CRL *list, const STACK_OF(X509_CRL) *lists)
-{
-    for (int i = 0; i < sk_X509_CRL_num(lists); i++) {
-        const X509_CRL *other = sk_X509_CRL_value(lists, i);
-        if (!is_delta(other) && X509_CRL_cmp(list, other) == 0) /* It compares the issuers. */
+    for (int i = 0; i < sk_X509_CRL_num(lists); i++)
+        if (is_base_of(sk_X509_CRL_value(lists, i), delta))
             return false;
-    }
     return true;
 }
 
@@ -184,7 +278,8 @@ static const char *fault_of(X509_CRL *list, const STACK_OF(X509_CRL) *lists,
         return "cannot be checked, because a trusted intermediate authority lacks its issuer; add "
                "the authorities between the two to the trusted ones, or remove the list";
     if (is_delta(list) && lacks_base(list, lists))
-        return "is a delta list; add its base list to the file, both in PEM";
+        return "is a delta list; add its base list, or a later complete list of the same key and "
+               "scope, to the file, both in PEM";
     if (is_indirect(list))
         return "is an indirect list; use the lists that the issuers sign themselves";
     return NULL;

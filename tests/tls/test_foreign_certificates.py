@@ -154,14 +154,22 @@ class ForeignCertificates(unittest.TestCase):
         return {"cert": cls.read(f"{name}.chain"), "key": cls.read(f"{name}.key")}
 
     @classmethod
-    def revoke(cls, issuer, *names, valid=(-HOUR, HOUR), extensions="authorityKeyIdentifier=keyid"):
+    def revoke(cls, issuer, *names, valid=(-HOUR, HOUR), extensions="authorityKeyIdentifier=keyid", reason=None):
         cls.configure(extensions)
         ca = f"ca -config cnf -cert {issuer}.crt -keyfile {issuer}.key"
         for name in names:
-            cls.openssl(f"{ca} -revoke {name}.crt")
+            cls.openssl(f"{ca} -revoke {name}.crt" + (f" -crl_reason {reason}" if reason else ""))
         return cls.openssl(
             f"{ca} -gencrl -crlexts more -crl_lastupdate {date(valid[0])} -crl_nextupdate {date(valid[1])}"
         )
+
+    @classmethod
+    def numbered(cls, number, reason=None, base=None, scope="", issuer="issuing"):
+        """A list that has thief if there is a `reason`.  With `base`, it is a delta list."""
+        lines = [f"2.5.29.20=DER:0201{number:02x}", "authorityKeyIdentifier=keyid"]
+        lines += [f"2.5.29.27=critical,DER:0201{base:02x}"] if base else []
+        lines += [f"issuingDistributionPoint=critical,@point\n[point]\nfullname=URI:{scope}"] if scope else []
+        return cls.revoke(issuer, *["thief"] * bool(reason), extensions="\n".join(lines), reason=reason)
 
     @classmethod
     def install(cls, ports=("tls", "peer"), **files):
@@ -247,7 +255,7 @@ class ForeignCertificates(unittest.TestCase):
     def test_lists_revoke_and_refuse_nobody_else(self):
         point = "issuingDistributionPoint=critical,@point\n[point]\nfullname=URI:http://ca.example/1.crl"
         self.write("list", self.usual["crl"])
-        delta = self.revoke("issuing", "thief", extensions="2.5.29.27=critical,DER:020101")
+        delta = self.numbered(2, "keyCompromise", base=1)
         lists = {
             "from a clock that is ahead": self.revoke("issuing", "thief", valid=(HOUR, 2 * HOUR)),
             "expired": self.revoke("issuing", "thief", valid=(-2 * HOUR, -HOUR)),
@@ -258,7 +266,7 @@ class ForeignCertificates(unittest.TestCase):
             "an old and a new one": self.revoke("issuing") + self.revoke("issuing", "thief", valid=(HOUR, 2 * HOUR)),
             "distribution point": self.revoke("issuing", "thief", extensions=point),
             "only for users": self.revoke("issuing", "thief", extensions=point + "\nonlyuser=TRUE"),
-            "base and delta": self.revoke("issuing") + delta,
+            "base and delta": self.numbered(1) + delta,
             "unknown critical extension": self.revoke("issuing", "thief", extensions="1.2.3.4=critical,DER:0500"),
         }
         for name, crl in lists.items():
@@ -274,6 +282,45 @@ class ForeignCertificates(unittest.TestCase):
         }.items():
             with self.subTest(cause):
                 self.assert_refused(cause, crl=crl)
+
+    def test_a_suspension_ends_only_by_a_later_list_of_its_scope(self):
+        hold, release, lost, make = "certificateHold", "removeFromCRL", "keyCompromise", self.numbered
+        held, empty, elsewhere = make(1, hold), make(1), "http://ca.example/2.crl"
+        released, held_by_delta = make(2, release, base=1), make(2, hold, base=1)
+        for name, (lists, is_admitted) in {
+            "on hold": ([held], False),
+            "released by a delta": ([held, released], True),
+            "a delta that says nothing": ([held, make(2, base=1)], False),
+            "on hold again": ([held, released, make(3, hold, base=1)], False),
+            "only the newest delta counts": ([held, released, make(3, base=1)], False),
+            "released by a later delta": ([empty, held_by_delta, make(3, release, base=1)], True),
+            "released by a complete list": ([held, held_by_delta, make(3)], True),
+            "an outdated delta": ([released, make(3, hold)], False),
+            "a delta as old as the complete list": ([released, make(2, hold)], False),
+            "a later list than the base": ([make(2, hold), make(3, release, base=1)], True),
+            "another scope": ([held, make(2, scope=elsewhere), make(3, release, base=2, scope=elsewhere)], False),
+            "one scope": ([make(1, hold, scope=elsewhere), make(2, release, base=1, scope=elsewhere)], True),
+            "no numbers": ([self.revoke("issuing", "thief", reason=hold), self.revoke("issuing")], False),
+            "a revocation is final": ([make(1, lost), released, make(3)], False),
+        }.items():
+            for ordered in lists, lists[::-1]:
+                with self.subTest(name):
+                    self.assertIsNone(self.reload(crl=b"".join(ordered)))
+                    self.assert_admits("thief", is_admitted)
+                    self.assert_admits("alice")
+
+    def test_a_delta_list_needs_a_complete_list_that_has_the_rest(self):
+        self.issue("twin", "twin", AUTHORITY, subject="/CN=issuing")
+        delta = self.numbered(3, "keyCompromise", base=2)
+        for name, complete in {
+            "older than the base": self.numbered(1),
+            "another scope": self.numbered(2, scope="http://ca.example/2.crl"),
+            "another key": self.numbered(2, issuer="twin"),
+            "no number": self.revoke("issuing"),
+            "another delta": self.numbered(2, base=1),
+        }.items():
+            with self.subTest(name):
+                self.assert_refused("add its base list", crl=complete + delta)
 
     def test_an_issuing_authority_is_a_trust_anchor(self):
         self.assert_admits("cousin")
