@@ -26,6 +26,12 @@ enum {
     ROW_STREAM_VERSION_NEWEST = 2,
 };
 
+/* Nodes run side by side only with the release before, whose program supports this cluster version.
+ * Data of earlier versions still opens. */
+enum { PEER_CLUSTER_VERSION_MIN = 3 };
+#define OUTDATED_PEER "runs release 0.2.0, which cannot work beside " PACKAGE_VERSION
+#define OUTDATED_PEER_ADVICE "first upgrade all nodes to 0.3.0"
+
 /* The text in the metadata row `format` of the log file, and in that of the state file. */
 #define LOG_FORMAT "holdfast-log 9"
 #define STATE_FORMAT "holdfast-state 9"

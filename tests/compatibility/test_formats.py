@@ -2,17 +2,19 @@
 and refuses new versions with advice and without changing anything."""
 
 import contextlib
+import http.server
 import json
 import pathlib
 import re
 import shutil
 import struct
 import subprocess
+import threading
 import unittest
 
 from support import disk_faults, ram_disk
 from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, Connection, ask, main
-from support.commands import backup, output_of, restore, run
+from support.commands import backup, failed_start, output_of, restore, run
 from support.peer_protocol import CLUSTER_VERSION, FORMAT_VERSION, Body, checksum, envelope, xxhash
 
 setUpModule = ram_disk.use_in_module
@@ -181,13 +183,13 @@ class Peers(unittest.TestCase):
             )
             body = Body(envelope(cluster_id, sender_id, receiver_id, bytes.fromhex(incarnation)))
 
-            def send(oldest, newest, *frames):
+            def send(oldest, newest, *frames, supports=0xFFFF):
                 response = post(
                     receiver,
                     "/raft/control",
                     body.signed(
                         format=oldest | (newest - oldest) << 8,
-                        supports=0xFFFF,
+                        supports=supports,
                         n_frames=len(frames),
                         frames=b"".join(frames),
                     ),
@@ -203,6 +205,29 @@ class Peers(unittest.TestCase):
             self.assertIn("damaged", send(ours, 200, later, frame(0)), "the frames behind it are still read")
             self.assertIn("damaged", send(ours, 200, later[:-1] + b"?"))
             self.assertIn("damaged", send(ours, ours, later), "that sender has no such frame")
+            self.assertIn("first upgrade all nodes to 0.3.0", send(ours, ours, supports=2))
+
+    def test_a_node_does_not_ask_a_member_of_the_release_before_the_last_to_admit_it(self):
+        requests = []
+
+        class Member(http.server.BaseHTTPRequestHandler):
+            """The raft port of 0.2.0."""
+
+            def do_GET(self):
+                self.send_response(200 if self.path == "/raft/whois" else 404)
+                self.send_header("Content-Length", "0")
+                self.end_headers()
+
+            def log_request(self, *_):
+                requests.append(self.command)
+
+        with http.server.HTTPServer(("127.0.0.1", 0), Member) as member, contextlib.closing(Cluster(1)) as cluster:
+            threading.Thread(target=member.serve_forever, daemon=True).start()
+            flags = [flag for flag in cluster.nodes[0].flags() if not flag.startswith("--peers=")]
+            status, said = failed_start(*flags, f"--join=127.0.0.1:{member.server_port}")
+            member.shutdown()
+        self.assertEqual((status, set(requests)), (2, {"GET"}), said)
+        self.assertIn("first upgrade all nodes to 0.3.0", said)
 
     def test_a_joining_node_needs_compatible_versions_and_may_say_more(self):
         with Cluster(1, environment=PATIENT) as cluster:
@@ -220,6 +245,8 @@ class Peers(unittest.TestCase):
                 response = post(node, "/cluster/members", json.dumps(request | stated), "application/json")
                 self.assertEqual(response.status, 400, stated)
                 self.assertIn(b"install the version that the other nodes run", response.body)
+            oldest = json.dumps(request | frames | {"cluster_version": 2})
+            self.assertIn(b"must go through 0.3.0", post(node, "/cluster/members", oldest, "application/json").body)
             request |= frames | features
             self.assertIn(
                 b"unknown member", ask(node, "POST", "/cluster/members", request).body, "an operator's mistake"

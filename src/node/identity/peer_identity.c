@@ -22,6 +22,7 @@
 #include <storage/directory_identity.h>
 #include <wire/cluster_version.h>
 #include <wire/configuration.h>
+#include <wire/formats.h>
 #include <wire/node_identity.h>
 
 #include <inttypes.h>
@@ -202,8 +203,8 @@ static bool refuse_removed(struct node *node, const struct envelope *envelope,
     return true;
 }
 
-/* If the sender runs a Holdfast release that is too old for the cluster version, fills `refusal`
- * and returns true.  Such a release could not apply the log.
+/* If the sender runs a Holdfast release that is too old for this one or for the cluster version,
+ * fills `refusal` and returns true.
  *
  * The check uses the cluster version of the applied configuration, not the latest one in the log.
  * An entry that raises the version may still be uncommitted, and a leader that runs the older
@@ -211,6 +212,11 @@ static bool refuse_removed(struct node *node, const struct envelope *envelope,
 static bool refuse_outdated(const struct node *node, const struct envelope *envelope,
                             struct refusal *refusal)
 {
+    if (envelope->cluster_version < PEER_CLUSTER_VERSION_MIN) {
+        refusal_set(refusal, REFUSED_OUTDATED,
+                    "node %016" PRIx64 " " OUTDATED_PEER ": " OUTDATED_PEER_ADVICE, envelope->from);
+        return true;
+    }
     const struct config_at *applied = &node->configs->at[0];
     uint16_t version =
         applied->index != 0 ? applied->configuration.members.version : CLUSTER_VERSION_FIRST;

@@ -187,6 +187,45 @@ static void on_response(void *arg, const struct http_client_response *response)
     event_base_loopbreak(question->base);
 }
 
+/* Leaves the response in question->response, unless an answer is there already.  Returns its
+ * status, or 0 if there is none, or if a member has delivered an answer instead. */
+static int exchange(struct question *question, const struct http_client_request *request)
+{
+    if (question->response.body != NULL)
+        return 0;
+    question->client = http_client_start(question->base, request, on_response, question);
+    event_base_dispatch(question->base);
+    bool has_response = question->client == NULL;
+    http_client_cancel(question->client);
+    question->client = NULL;
+    return has_response ? question->response.status : 0;
+}
+
+static int status_of_get(struct question *question, unsigned key, const char *address,
+                         const char *path)
+{
+    struct http_client_request request =
+        ask_member_request(question->process->peer_tls, key, address, slice_text(""));
+    request.path = path;
+    int status = exchange(question, &request);
+    if (status != 0) {
+        blob_unref(question->response.body);
+        question->response.body = NULL;
+    }
+    return status;
+}
+
+/* A member of 0.2.0 would admit this node, which could then never talk to it.  It states no
+ * version, but its raft port lacks a route that all later releases have. */
+static void refuse_outdated_member(struct question *question, unsigned key, const char *address)
+{
+    static const char refusal[] = "{\"error\":{\"code\":\"outdated\"}}";
+    if (status_of_get(question, key, address, "/raft/stats/counters") == 404 &&
+        status_of_get(question, key, address, "/raft/whois") == 200)
+        question->response =
+            (struct http_client_response){ .status = 409, .body = blob_copy(slice_text(refusal)) };
+}
+
 void ask_member_send(struct question *question, unsigned key, const char *address,
                      struct http_client_response *out)
 {
@@ -205,12 +244,9 @@ void ask_member_send(struct question *question, unsigned key, const char *addres
         ask_member_listen(question->base, &process->options, process->peer_tls, on_request,
                           question, &question->server, &why) != OK)
         log_debug("members cannot dial this node yet", "why=\"%s\"", why.text);
-    if (question->response.body == NULL) {
-        question->client = http_client_start(question->base, &request, on_response, question);
-        event_base_dispatch(question->base);
-        http_client_cancel(question->client);
-        question->client = NULL;
-    }
+    if (question->join.size > 0)
+        refuse_outdated_member(question, key, address);
+    exchange(question, &request);
     *out = question->response;
     question->response.body = NULL;
     question->has_failed |= out->failure != HTTP_CLIENT_OK;

@@ -220,6 +220,9 @@ static enum joining judge_response(struct process *process, const char *address,
                        "this cluster accepts only authenticated nodes: copy the cluster key from "
                        "another node and add --cluster-key-file=FILE, or add --peer-cert, "
                        "--peer-key and --peer-ca if the others have them");
+    } else if (strcmp(error->code, "outdated") == 0) {
+        error_text_set(why, "the member at %.200s " OUTDATED_PEER ": " OUTDATED_PEER_ADVICE,
+                       address);
     } else if (is_final(error, no_such_member_count)) {
         if (process->must_discover && !process->options.rejoin &&
             strcmp(error->code, "member_exists") == 0)
