@@ -133,7 +133,7 @@ REST = {
         lambda f: repeatable(body(key=f.key(), to="now")),
         lambda f: body(prefix="reverted", to="now", dry_run=True, if_unchanged_since=f.revision()),
         lambda f: body(prefix_b64="reverted", to="now"),
-        lambda f: for_all_keys(body(prefix="reverted", undo=f.revision())),
+        lambda f: for_all_keys(body(prefix="k", undo=f.revision())),
     ],
     "compact": [lambda f: body(to="now", dry_run=True)],
     # takes over an import, but there is none
