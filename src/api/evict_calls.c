@@ -13,13 +13,11 @@
 
 #include <api/call.h>
 #include <api/client_budgets.h>
-#include <api/etcd/errors.h>
 #include <api/etcd/rpc.h>
 #include <api/etcd/rpc_stream.h>
 #include <api/http_worker.h>
 #include <api/problem.h>
 #include <base/budget.h>
-#include <base/err.h>
 #include <node/op.h>
 
 static bool is_etcd_stream(const struct call *call)
@@ -48,10 +46,8 @@ static void end_soon(struct call *call)
 {
     struct problem problem;
     call->is_evicted = true;
-    if (is_etcd_stream(call) && stream_has_watches(call))
+    if (is_etcd_stream(call))
         stream_wind_down(call, rpc_limit_error(call, &problem));
-    else if (is_etcd_stream(call))
-        stream_wind_down(call, error_of(ERR_OVERLOADED, NULL));
     else
         atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
 }

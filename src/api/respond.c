@@ -20,6 +20,7 @@
 #include <base/limits.h>
 #include <base/os/memory_limit.h>
 #include <base/os/shortage.h>
+#include <base/overload.h>
 #include <base/panic.h>
 #include <node/obstacle.h>
 #include <node/op.h>
@@ -250,6 +251,13 @@ void call_reply(struct call *call, int status, const char *content_type, struct 
         return;
     }
     make_headers(call, status, &headers);
+    /* etcd's clients compare the message, so a header names the limit, as a trailer does in gRPC.
+     * It is a copy, because the accounting clears call->limit. */
+    struct limit_name limit;
+    if (call->dialect != NULL && status >= 400 && call->limit.text[0] != '\0') {
+        limit = call->limit;
+        add_header(&headers, "Holdfast-Limit", limit.text);
+    }
     call_record_response(call, status, body.size);
     http_reply(call_take_request(call), status, content_type, headers.at, headers.n, body);
     call_end(call);
@@ -704,8 +712,20 @@ void call_explain_error(struct call *call, enum err err, struct problem *problem
 {
     if (err == ERR_OVERLOADED && call->limit.text[0] != '\0')
         problem_set(problem, err, "", "too many requests: the limit is %s", call->limit.text);
+    else if (err == ERR_OVERLOADED && call->hung_up)
+        problem_set(problem, err,
+                    "keep both directions of the connection open until the response arrives",
+                    "the wait has ended, because the client has closed its sending side");
     else
         problem_set(problem, err, "", "%s", call_error_text(call, public_err(err)));
+}
+
+void call_fail_cancelled(struct call *call)
+{
+    struct problem problem;
+    call_explain_error(call, call->op.err == ERR_NO_LEADER ? ERR_NO_LEADER : ERR_OVERLOADED,
+                       &problem);
+    call_fail(call, &problem);
 }
 
 void call_explain_unverified(enum err err, const char *why, struct problem *problem)

@@ -98,6 +98,8 @@ void call_fail_op(struct call *call);
 const char *call_error_text(struct call *call, enum err err);
 /* Fills `problem` with call_error_text, or for ERR_OVERLOADED with the limit that the call met. */
 void call_explain_error(struct call *call, enum err err, struct problem *problem);
+/* Fails a request whose wait was cut short, and names the limit or the hang-up that did it. */
+void call_fail_cancelled(struct call *call);
 /* Fills `problem` for a token or certificate that this node does not know, but that the rest of the
  * cluster may.  `why` says why the node's state may be outdated. */
 void call_explain_unverified(enum err err, const char *why, struct problem *problem);

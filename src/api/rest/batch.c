@@ -18,7 +18,6 @@
 #include <base/limits.h>
 #include <base/slice.h>
 #include <http/http.h>
-#include <node/op.h>
 #include <wire/command/command.h>
 #include <wire/command/command_program.h>
 #include <wire/command/command_result.h>
@@ -125,15 +124,6 @@ static void batch_reply(struct call *call)
     struct command command;
     struct json out;
 
-    /* A request with ?wait= is cancelled if the client half-closes its connection.  The error code
-     * is then ERR_OVERLOADED, which is misleading, so explain the cause in the message. */
-    if (op_waits_for_condition(&call->op) && call->hung_up && call->op.err == ERR_OVERLOADED &&
-        call->op.outcome == OUTCOME_NOT_APPLIED) {
-        call_fail_outcome(call, OUTCOME_NOT_APPLIED, ERR_OVERLOADED,
-                          "keep both directions of the connection open until the response arrives",
-                          "the wait has ended, because the client has closed its sending side");
-        return;
-    }
     if (call->op.err == ERR_NOT_READY) {
         uint64_t waited_ms = min_u64(call->parameters.resume, INT64_MAX);
         call_reply_still_waiting(call, waited_ms + call->parameters.poll_ms);

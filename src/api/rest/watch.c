@@ -402,8 +402,12 @@ static void on_polled(struct call *call)
     /* Restart the request's clock, so that the wait is not logged as a slow request. */
     call->started_us = call_now_us(call);
     struct kv_position next = watching->watch.next;
+    bool is_evicted = call->op.cancelled && call->limit.text[0] != '\0';
     bool has_advanced = next.revision > call->parameters.from_revision && next.sub == 0;
-    if (has_advanced && watch_can_resume_after(call->op.err)) {
+    if (is_evicted && call->op.err == OK && call->op.watch.changes.size == 0) {
+        /* An empty list would say that the time is over. */
+        call_fail_cancelled(call);
+    } else if (has_advanced && watch_can_resume_after(call->op.err)) {
         /* An error could not carry the position.  The client's next poll meets the error. */
         reply_polled(call);
     } else if (call->op.err != OK) {
