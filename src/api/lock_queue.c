@@ -30,6 +30,7 @@ enum {
 };
 
 static void wait_for_turn(struct call *call);
+static void submit_turn(struct call *call, void (*finish)(struct call *));
 
 void *lock_queue_new_waiter(struct call *call, size_t size, struct slice name, uint32_t limit)
 {
@@ -86,14 +87,15 @@ static struct kv_op guard(struct slice key, enum kv_aspect aspect, enum kv_relat
                            .number = number };
 }
 
-/* Encodes a transaction that applies `op` only if all of the waiter's blockers are still queued, so
- * that no attempt of the client can have got the lock. */
-static struct blob *encode_if_blocked(const struct lock_waiter *waiter, struct kv_op op)
+/* Encodes a transaction that applies the `n_then` operations only if the keys of all of the
+ * waiter's blockers are still there. */
+static struct blob *encode_if_blocked(const struct lock_waiter *waiter, const struct kv_op *then,
+                                      uint32_t n_then)
 {
     const struct lock_turn *turn = &waiter->turn;
     size_t key_size_max = waiter->name.size + LOCK_KEY_SUFFIX_MAX + 1;
     char *keys = memory_new_array(turn->n_blockers, key_size_max);
-    struct kv_op *ops = memory_new_array(2 * turn->n_blockers + 1, sizeof *ops);
+    struct kv_op *ops = memory_new_array(2 * turn->n_blockers + n_then, sizeof *ops);
     uint32_t n = 0;
     for (uint32_t i = 0; i < turn->n_blockers; i++) {
         const struct lock_blocker *blocker = &turn->blockers[i];
@@ -104,8 +106,8 @@ static struct blob *encode_if_blocked(const struct lock_waiter *waiter, struct k
         /* A key whose lease was changed can leave the queue without being deleted. */
         ops[n++] = guard(key, ASPECT_LEASE, RELATION_EQ, blocker->attached_lease);
     }
-    ops[n] = op;
-    struct blob *command = command_encode_txn(ops, n, 1, 0);
+    memcpy(ops + n, then, n_then * sizeof *ops);
+    struct blob *command = command_encode_txn(ops, n, n_then, 0);
     free(ops);
     free(keys);
     return command;
@@ -119,6 +121,11 @@ static struct blob *encode_if_any_older_key(const struct lock_waiter *waiter, st
     /* The "then" branch is empty, and `op` is the "else" branch. */
     const struct kv_op ops[] = { no_key_is_older, op };
     return command_encode_txn(ops, 1, 0, 1);
+}
+
+static bool is_ending(const struct call *call)
+{
+    return call->worker->stopping || call->worker->api->detached;
 }
 
 static struct call *new_cleanup(struct worker *worker)
@@ -181,10 +188,87 @@ void lock_queue_abandon_unconfirmed(struct call *call)
                                     .next = kv_view_at(INT64_MAX) };
     cleanup->parameters.timeout_ms = LOCK_RETRY_GRACE_MS;
     call_prepare(cleanup, OP_WATCH)->watch.cursor = pause;
-    if (call->worker->stopping || call->worker->api->detached)
+    if (is_ending(call))
         delete_if_written_once(cleanup);
     else
         call_submit_op(cleanup, delete_if_written_once);
+}
+
+/* An overwritten key leaves the queue when the lease in its name ends, and the key does not show
+ * that.  No guard tests a lease, but a put fails without its lease.  So the waiter's key visits
+ * each such lease before it is deleted. */
+static struct blob *encode_dequeue(const struct lock_waiter *waiter)
+{
+    const struct lock_turn *turn = &waiter->turn;
+    struct kv_op *ops = memory_new_array(turn->n_blockers + 1, sizeof *ops);
+    uint32_t n = 0;
+    for (const struct lock_blocker *b = turn->blockers; b < turn->blockers + turn->n_blockers; b++)
+        if (lock_blocker_is_detached(b))
+            ops[n++] = (struct kv_op){ KV_SET, .key = turn->key, .lease = b->named_lease };
+    ops[n++] = (struct kv_op){ KV_DELETE, .key = turn->key };
+    ops[0].condition = CONDITION_REVISION;
+    ops[0].revision = waiter->written_revision;
+    struct blob *command = encode_if_blocked(waiter, ops, n);
+    free(ops);
+    return command;
+}
+
+static void find_blockers(struct call *cleanup, uint64_t revision);
+
+static void on_dequeued(struct call *cleanup)
+{
+    ((struct lock_waiter *)cleanup->ctx)->turn.n_blockers = 0;
+    if (cleanup->op.err == OK && cleanup->op.write.result->otherwise)
+        find_blockers(cleanup, cleanup->op.write.result->revision);
+    else
+        call_end(cleanup);
+}
+
+/* Without blockers the client may hold the lock, so its key stays until its lease expires. */
+static void dequeue_if_blocked(struct call *cleanup)
+{
+    const struct lock_waiter *waiter = cleanup->ctx;
+    const struct lock_turn *turn = &waiter->turn;
+    if (turn->state != TURN_REMOVED && turn->n_blockers > 0 && !turn->may_hold_by_old_rule)
+        submit_cleanup(cleanup, encode_dequeue(waiter), on_dequeued);
+    else
+        call_end(cleanup);
+}
+
+static void ask_for_blockers(struct call *cleanup)
+{
+    if (cleanup->op.err != OK || is_ending(cleanup))
+        dequeue_if_blocked(cleanup);
+    else
+        submit_turn(cleanup, dequeue_if_blocked);
+}
+
+/* The blockers that the waiter knows may have left, while others still block it.  They serve only
+ * if the node cannot look at `revision` or later. */
+static void find_blockers(struct call *cleanup, uint64_t revision)
+{
+    cleanup->parameters.timeout_ms = CLEANUP_TIMEOUT_MS;
+    if (is_ending(cleanup))
+        dequeue_if_blocked(cleanup);
+    else
+        call_await_revision(cleanup, revision, ask_for_blockers);
+}
+
+static void dequeue_in_background(struct worker *worker, const struct lock_waiter *waiter)
+{
+    const struct lock_turn *turn = &waiter->turn;
+    struct call *cleanup = new_cleanup(worker);
+    struct lock_waiter *copy =
+        lock_queue_new_waiter(cleanup, sizeof *copy, waiter->name, turn->limit);
+    copy->written_revision = waiter->written_revision;
+    copy->turn.key = lock_queue_key(copy, turn->lease);
+    copy->turn.lease = turn->lease;
+    copy->turn.position = turn->position;
+    copy->turn.no_wait = true;
+    copy->turn.may_hold_by_old_rule = turn->may_hold_by_old_rule;
+    copy->turn.n_blockers = turn->n_blockers;
+    memcpy(copy->turn.blockers, turn->blockers, turn->n_blockers * sizeof *turn->blockers);
+    find_blockers(cleanup, waiter->written_revision);
 }
 
 void lock_queue_abandon(struct call *call)
@@ -201,35 +285,41 @@ void lock_queue_abandon(struct call *call)
         lock_queue_clean_up(call, command_encode_program(&dequeue, 1));
     else if (turn->counts_all_keys)
         lock_queue_clean_up(call, encode_if_any_older_key(waiter, dequeue));
-    else if (turn->n_blockers > 0 && !turn->has_doubtful_blocker)
-        lock_queue_clean_up(call, encode_if_blocked(waiter, dequeue));
-    /* Otherwise the client may hold the lock, so its key stays until its lease expires. */
+    else
+        dequeue_in_background(call->worker, waiter);
 }
 
 static void on_left(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
     bool is_rewritten = call->op.err == ERR_CONDITION_FAILED;
-    if (is_rewritten)
+    if (is_rewritten) {
         call->op.err = OK;
+        waiter->written_revision = call->op.write.result->failed_revision;
+        dequeue_in_background(call->worker, waiter);
+    }
     if (!is_rewritten && (call->op.err != OK || call->op.write.result->otherwise))
         wait_after_write(call);
     else if (!finish_if_interrupted(call))
         waiter->done(call, LOCK_GAVE_UP);
 }
 
-/* Gives up at the deadline.  Doubtful blockers do not prove that no other attempt has got the lock,
- * so a key that another attempt has written then stays. */
+/* Gives up at the deadline.  If the blockers' keys do not prove that no other attempt has got the
+ * lock, deletes only a key that was written once.  The proof for any other key may need the leases
+ * of other clients, and so the node's own authority. */
 static void leave(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
     const struct lock_turn *turn = &waiter->turn;
     struct kv_op dequeue = { KV_DELETE, .key = turn->key };
-    if (turn->has_doubtful_blocker) {
+    bool is_doubtful = turn->may_hold_by_old_rule;
+    for (uint32_t i = 0; i < turn->n_blockers; i++)
+        is_doubtful = is_doubtful || lock_blocker_is_detached(&turn->blockers[i]);
+    if (is_doubtful) {
         dequeue.condition = CONDITION_REVISION;
         dequeue.revision = turn->position;
     }
-    call_write(call, encode_if_blocked(waiter, dequeue), on_left);
+    call_write(call, encode_if_blocked(waiter, &dequeue, 1), on_left);
 }
 
 /* ---- Waiting */

@@ -28,10 +28,10 @@ enum { LOCK_RETRY_GRACE_MS = 1000 };
 
 enum lock_wait_result {
     LOCK_ACQUIRED,
-    LOCK_GAVE_UP, /* The wait has timed out, and the key is deleted unless a retry may need it. */
+    LOCK_GAVE_UP, /* The wait has timed out, and the waiter has left the queue. */
     LOCK_REMOVED, /* The lease of the waiter's key has ended, or a client has deleted the key. */
-    /* The client has hung up (`call->hung_up`), or the server is at its connection limit and has
-     * cancelled the request to free its connection for other clients. */
+    /* The client has hung up (`call->hung_up`), or the server has evicted the request, at the limit
+     * that `call->limit` names. */
     LOCK_CANCELLED,
     LOCK_STILL_QUEUED, /* The time `poll_end_ms` has come. */
     LOCK_FAILED,       /* A request to the node failed, with the error in call->op.err. */

@@ -32,6 +32,11 @@ struct lock_blocker {
     uint64_t named_lease, attached_lease;
 };
 
+static inline bool lock_blocker_is_detached(const struct lock_blocker *blocker)
+{
+    return blocker->named_lease != blocker->attached_lease;
+}
+
 struct lock_turn {
     /* ---- The submitter sets these fields. */
     struct slice prefix; /* The lock's name and a slash. */
@@ -54,9 +59,10 @@ struct lock_turn {
     /* The entry cannot have held the lock while the first `n_blockers` of `blockers` are all in the
      * queue.  0 if no such entries are known.  TURN_UNKNOWN leaves the earlier result. */
     uint32_t n_blockers;
-    /* True if the existence of the blockers' keys is not proof enough: one has lost its lease, and
-     * so can leave the queue without being deleted, or has admitted others before the upgrade. */
-    bool has_doubtful_blocker;
+    /* True if those blockers may have admitted the entry before the upgrade from cluster version 2.
+     */
+    bool may_hold_by_old_rule;
+    enum err err; /* The request's error, if the node has failed to keep the queue in view. */
 
     /* ---- These fields are private to the node. */
     struct op *op;
@@ -65,15 +71,14 @@ struct lock_turn {
     struct lock_view *view;
     struct lock_entry *entry; /* NULL until the view has reached `revision`. */
     uint64_t revision;
-    enum err err;
     TAILQ_ENTRY(lock_turn) link;
 };
 
 enum { VERSION_OF_RECORDED_LIMITS = 3 };
 
-/* Returns how many holders an entry allows, given the lease in its name.  The nodes of cluster
- * version 2 record no limits, and their clients must agree on one.  So until the upgrade is
- * finalized, an entry without a record is assumed to have the limit `asked`. */
+/* Returns how many holders an entry allows, given the lease in its name.  In cluster version 2,
+ * the clients of a lock must agree on one limit, so an entry without a record has the limit
+ * `asked`. */
 static inline uint32_t lock_turn_limit(struct slice name, uint64_t lease, uint16_t cluster_version,
                                        uint32_t asked)
 {

@@ -180,8 +180,6 @@ static void on_denied(struct call *call)
         lock_queue_clean_up(call, command_encode_end_unused_lease(waiter->turn.lease));
 }
 
-#define CANCELLED "this connection is needed for other clients"
-
 static void await_retry(struct call *call);
 
 /* Runs at the end of the time for which a disconnected client keeps its place in the queue.
@@ -196,7 +194,7 @@ static void dequeue_unless_retried(struct call *call)
         return;
     }
     lock_queue_abandon(call);
-    call_fail_err(call, ERR_OVERLOADED, CANCELLED);
+    call_fail_cancelled(call);
 }
 
 /* A client has disconnected while it waited.  It may repeat its request, so keep its place for
@@ -217,9 +215,9 @@ static void await_retry(struct call *call)
 /* ---- POST: entering the queue
  *
  * The grant of the lease and the put of the key are two log entries that travel together, and the
- * request waits only for the put.  The grant carries the Idempotency-Key, as it does on the nodes
- * of 0.2.0.  If the put finds no lease, it has changed nothing.  Then the grant was a retry, or has
- * failed or been overtaken, and the request takes the two steps one after the other. */
+ * request waits only for the put.  The grant carries the Idempotency-Key.  If the put finds no
+ * lease, it has changed nothing.  Then the grant was a retry, or has failed or been overtaken, and
+ * the request takes the two steps one after the other. */
 
 static struct blob *encode_new_lease(struct lock_request *lock, size_t attempt)
 {
@@ -296,14 +294,6 @@ static bool leaves_unconfirmed_put(const struct call *call)
            call->op.outcome != OUTCOME_NOT_APPLIED && op_write_result(&call->op) == NULL;
 }
 
-/* Returns true if a node of 0.2.0 may serve a retry.  It would write the key only once, so an
- * unconfirmed put could not be taken back safely. */
-static bool may_be_retried_at_old_node(struct call *call)
-{
-    return call->idempotency.key.size > 0 &&
-           call_node_status(call)->cluster_version < VERSION_OF_RECORDED_LIMITS;
-}
-
 static void on_own_key_read(struct call *call)
 {
     if (call->op.err == OK)
@@ -373,12 +363,10 @@ static void on_waited(struct call *call, enum lock_wait_result result)
         grant_first(call);
     else if (result == LOCK_FAILED)
         fail(call);
-    else if (end_unshared_lease(call))
-        refuse(call);
-    else if (call->hung_up && !is_resumed(call))
+    else if (!end_unshared_lease(call) && call->hung_up && !is_resumed(call))
         await_retry(call);
     else
-        call_fail_err(call, ERR_OVERLOADED, CANCELLED);
+        call_fail_cancelled(call);
 }
 
 void lock_take(struct call *call)
@@ -415,8 +403,6 @@ void lock_take(struct call *call)
             resume(call);
         else if (lock->is_only_looking)
             lock_queue_peek(call, on_looked);
-        else if (may_be_retried_at_old_node(call))
-            grant_first(call);
         else
             enter_with_new_lease(call);
     }

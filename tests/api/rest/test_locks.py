@@ -338,13 +338,12 @@ class Locks(SharedCluster):
         release(node, "long", holder)
         self.assertEqual(waiters[1].http.getresponse().status, 200)
 
-    def queue_up(self, node, name, value, queue):
+    def queue_up(self, node, name, value, queue, limit=1):
         """A connection that waits, with its value as idempotency key."""
         waiter, before = node.connect(), newest(node, name + "/")
         self.addCleanup(waiter.close)
-        waiter.http.request(
-            "POST", f"/locks/{name}?ttl=5m&wait=5m", json.dumps({"value": value}), {"Idempotency-Key": value}
-        )
+        path = f"/locks/{name}?ttl=5m&wait=5m" + (f"&limit={limit}" if limit > 1 else "")
+        waiter.http.request("POST", path, json.dumps({"value": value}), {"Idempotency-Key": value})
         wait_for("it waits", lambda: newest(node, name + "/") > before and self.waiters(name) == queue)
         return waiter
 
@@ -375,6 +374,61 @@ class Locks(SharedCluster):
         self.assertEqual(self.waiters("withdraw"), ["late"])
         release(nodes[0], "withdraw", holder)
         self.assertEqual(json.load(late.http.getresponse()), withdraw("late").json())
+
+    def test_a_waiter_that_has_retried_can_leave_behind_any_holder(self):
+        node, other = self.cluster.nodes[:2]
+        waiting = []
+        for api, is_overwritten, limit, how in itertools.product(
+            ("rest", "etcd"), (False, True), (1, 2), ("withdraws", "disconnects")
+        ):
+            name = f"left-{api}-{is_overwritten}-{limit}-{how}"
+            if api == "rest":
+                key = take(node, name, "holder").json()["key"]
+            else:
+                lease = etcd(node, "lease/grant", TTL=600)["ID"]
+                key = base64.b64decode(etcd(node, "lock/lock", name=b64(name), lease=lease)["key"]).decode()
+            if is_overwritten:
+                node.put(key, b"without a lease")
+            attempts = [self.queue_up(at, name, name, [name], limit) for at in (node, other)]
+            if how == "withdraws":
+                path = f"/locks/{name}?ttl=5m" + (f"&limit={limit}" if limit > 1 else "")
+                self.assertEqual(ask(other, "POST", path, {"value": name}, name).code(), "locked")
+                self.assertTrue(is_overwritten or self.waiters(name) == [], name)
+            else:
+                for attempt in attempts:
+                    attempt.close()
+            waiting.append((name, key))
+        for name, key in waiting:
+            wait_for(f"{name} has left", lambda name=name: self.waiters(name) == [])
+            self.assertEqual(node.request("GET", f"/locks/{name}").json()["key"], key)
+
+    def test_waiters_that_have_retried_can_all_disconnect_together(self):
+        """The entry ahead of each is gone by the time that it leaves."""
+        node, values, attempts = self.cluster.nodes[0], [f"together{i}" for i in range(6)], []
+        take(node, "together", "holder")
+        for i, value in enumerate(values):
+            attempts += [self.queue_up(node, "together", value, values[: i + 1]) for _ in range(2)]
+        for attempt in attempts:
+            attempt.close()
+        wait_for("all have left", lambda: self.waiters("together") == [])
+
+    def test_a_copy_that_disconnects_leaves_the_lock_to_the_copy_that_got_it(self):
+        node = self.cluster.nodes[0]
+        for is_overwritten in False, True:
+            name = f"kept-{is_overwritten}"
+            holder = take(node, name, "holder").json()
+            if is_overwritten:
+                node.put(holder["key"], b"without a lease")
+            first, copy = (self.queue_up(node, name, name, [name]) for _ in range(2))
+            # This waiter's departure shows that the copy has had the time to leave.
+            last = self.queue_up(node, name, name + "-last", [name, name + "-last"])
+            copy.close()
+            node.request("DELETE", "/leases/" + holder["lease"])
+            response = first.http.getresponse()
+            last.close()
+            wait_for("the last has left", lambda name=name: self.waiters(name) == [])
+            state = node.request("GET", f"/locks/{name}").json()
+            self.assertEqual(state.get("token"), json.load(response).get("token"))
 
     def test_an_expired_holder_loses_the_lock(self):
         nodes = self.cluster.nodes

@@ -27,6 +27,7 @@
 #include <node/op.h>
 #include <wire/command/command_lease.h>
 #include <wire/command/command_program.h>
+#include <wire/command/command_result.h>
 #include <wire/kv.h>
 
 #include <string.h>
@@ -80,7 +81,13 @@ static bool check_request(struct call *call)
  * lease expires. */
 static void give_up(struct call *call, struct rpc_error error)
 {
-    lock_queue_abandon(call);
+    const Etcd__LockRequest *request = call->rpc->request;
+    const struct lock_waiter *waiter = call->ctx;
+    /* The put may still be applied.  But nobody else knows a lease that this call has granted. */
+    if (request->lease == 0 && op_is_write(&call->op) && call->op.outcome == OUTCOME_UNKNOWN)
+        lock_queue_clean_up(call, command_encode_end_lease(waiter->turn.lease));
+    else
+        lock_queue_abandon(call);
     call->rpc->on_failure = NULL;
     rpc_fail(call, error);
 }

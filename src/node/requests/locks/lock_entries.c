@@ -34,7 +34,7 @@ void lock_entries_add(struct lock_entries *entries, const struct kv_item *item)
     RB_INSERT(entries_by_age, &entries->by_age, entry);
     entries->n++;
     entries->bytes += sizeof *entry + entry->key.size;
-    entries->n_detached += lock_entry_is_detached(entry);
+    entries->n_detached += lock_blocker_is_detached(&entry->id);
 }
 
 void lock_entries_remove(struct lock_entries *entries, struct lock_entry *entry)
@@ -43,7 +43,7 @@ void lock_entries_remove(struct lock_entries *entries, struct lock_entry *entry)
     RB_REMOVE(entries_by_age, &entries->by_age, entry);
     entries->n--;
     entries->bytes -= sizeof *entry + entry->key.size;
-    entries->n_detached -= lock_entry_is_detached(entry);
+    entries->n_detached -= lock_blocker_is_detached(&entry->id);
     free(entry);
 }
 

@@ -26,12 +26,6 @@ struct lock_entries {
     size_t n_detached;
 };
 
-/* Returns true if the entry's key is not attached to the lease in its name. */
-static inline bool lock_entry_is_detached(const struct lock_entry *entry)
-{
-    return entry->id.named_lease != entry->id.attached_lease;
-}
-
 /* Adds an entry for a key that has none. */
 void lock_entries_add(struct lock_entries *entries, const struct kv_item *item);
 /* Frees an entry whose `turns` is empty. */

@@ -67,6 +67,9 @@ struct lock_views {
     RB_HEAD(views_by_name, lock_view) by_name;
     TAILQ_HEAD(, lock_view) due;
     size_t bytes; /* The memory of all entries. */
+    /* If this node has seen the upgrade from cluster version 2, its revision just afterwards. */
+    uint64_t upgraded_revision;
+    bool has_data_of_version_2;
 };
 
 static int compare_names(const struct lock_view *a, const struct lock_view *b)
@@ -107,6 +110,16 @@ static uint32_t limit_of(const struct lock_view *view, const struct lock_entry *
                            statemachine_version(view->node->sm), asked);
 }
 
+static void notice_upgrade(struct node *node)
+{
+    struct lock_views *all = node->lock_views;
+    uint64_t revision = statemachine_revision(node->sm);
+    bool is_old = statemachine_version(node->sm) < VERSION_OF_RECORDED_LIMITS;
+    if (all->has_data_of_version_2 && !is_old)
+        all->upgraded_revision = revision;
+    all->has_data_of_version_2 = is_old && revision > 1;
+}
+
 /* Returns true if fewer entries are ahead than the smallest limit among them and the client's own.
  * Otherwise notes the nearest entries that prove the opposite, because they leave last. */
 static bool holds_lock(struct lock_view *view, struct lock_turn *turn)
@@ -116,7 +129,6 @@ static bool holds_lock(struct lock_view *view, struct lock_turn *turn)
     if (entry != NULL)
         limit = (uint32_t)min_u64(limit, limit_of(view, entry, limit));
     bool lacks_record = lock_lease_limit(name_of(view), turn->lease) == 0;
-    turn->has_doubtful_blocker = false;
     for (turn->n_blockers = 0; turn->n_blockers < limit; turn->n_blockers++) {
         entry = lock_entries_ahead(&view->entries, entry);
         if (entry == NULL) {
@@ -126,14 +138,13 @@ static bool holds_lock(struct lock_view *view, struct lock_turn *turn)
         count_visit(view);
         limit = (uint32_t)min_u64(limit, limit_of(view, entry, turn->limit));
         turn->blockers[turn->n_blockers] = entry->id;
-        if (lock_entry_is_detached(entry))
-            turn->has_doubtful_blocker = true;
         if (lock_lease_limit(name_of(view), entry->id.named_lease) == 0)
             lacks_record = true;
     }
-    /* As many blockers as the client's own limit are proof under the rule of 0.2.0 too. */
-    if (lacks_record && turn->n_blockers < turn->limit)
-        turn->has_doubtful_blocker = true;
+    notice_upgrade(view->node);
+    /* As many blockers as the client's own limit are proof in cluster version 2 too. */
+    turn->may_hold_by_old_rule = lacks_record && turn->n_blockers < turn->limit &&
+                                 turn->position <= view->node->lock_views->upgraded_revision;
     return false;
 }
 
@@ -244,7 +255,7 @@ static void remove_ended_entries(struct lock_view *view)
     struct lock_entry *next = lock_entries_behind(&view->entries, NULL);
     for (struct lock_entry *entry; (entry = next) != NULL;) {
         next = lock_entries_behind(&view->entries, entry);
-        if (lock_entry_is_detached(entry) && !has_live_lease(view, entry->id.named_lease))
+        if (lock_blocker_is_detached(&entry->id) && !has_live_lease(view, entry->id.named_lease))
             remove_entry(view, entry);
     }
 }
@@ -395,6 +406,7 @@ static void advance(struct lock_view *view)
 void lock_views_run(struct node *node)
 {
     struct lock_view *view;
+    notice_upgrade(node);
     while ((view = TAILQ_FIRST(&node->lock_views->due)) != NULL) {
         TAILQ_REMOVE(&node->lock_views->due, view, link);
         view->is_due = false;
