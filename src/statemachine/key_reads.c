@@ -21,6 +21,7 @@
 #include <statemachine/mvcc/mvcc.h>
 #include <statemachine/mvcc/ranges.h>
 #include <statemachine/mvcc/read_costs.h>
+#include <statemachine/mvcc/rows.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/times.h>
 #include <statemachine/mvcc/versions.h>
@@ -206,10 +207,105 @@ enum err statemachine_visit_overdue(struct statemachine *sm, uint64_t clock_ms,
     return end_read(sm, leases_visit_overdue(sm, clock_ms, cursor, fn, arg, work));
 }
 
+static bool is_deferred_range(const struct kv_op *op)
+{
+    return op->deferrable && op->scope != SCOPE_KEY && op->as_of == 0;
+}
+
+/* A search for an overdue key in the deferred ranges among `ops`. */
+struct overdue_search {
+    struct statemachine *sm;
+    uint64_t clock_ms;
+    struct due_cursor *cursor;
+    const struct kv_op *ops;
+    uint32_t n_ops;
+    uint64_t *work; /* The budget of the present step. */
+};
+
 static enum err refuse_if_in_range(void *arg, struct slice key)
 {
-    const struct slice *bounds = arg;
-    return kv_range_contains(bounds[0], bounds[1], key) ? ERR_OVERDUE : OK;
+    const struct overdue_search *search = arg;
+    work_spend(search->work, search->n_ops);
+    for (const struct kv_op *op = search->ops; op < search->ops + search->n_ops; op++)
+        if (is_deferred_range(op) && operation_covers(op, key))
+            return ERR_OVERDUE;
+    return OK;
+}
+
+static enum err pass_unless_overdue(const void *arg, struct slice, struct version *version,
+                                    enum list_choice *choice)
+{
+    const struct overdue_search *search = arg;
+    enum err err =
+        leases_refuse_overdue(search->sm, version->row.lease, search->clock_ms, search->work);
+    if (err == OK)
+        search->cursor->last_key = version->row.at;
+    *choice = LIST_SKIP;
+    return err;
+}
+
+/* Continues the walk through the range `op`.  If a sweep has removed the change that names the last
+ * key, the walk begins again. */
+static enum err walk_range(const struct overdue_search *search, const struct kv_op *op)
+{
+    struct mvcc *mvcc = &search->sm->mvcc;
+    struct due_cursor *cursor = search->cursor;
+    struct list_query query = list_query_of(op);
+    struct list_result page = { 0 };
+    struct change_row last;
+    query.filter = pass_unless_overdue;
+    query.arg = search;
+    enum err err = cursor->last_key.revision != 0
+                       ? mvcc_find_change(mvcc, cursor->last_key, &last, &(uint64_t){ 0 })
+                       : ERR_NOT_FOUND;
+    if (err == OK)
+        list_result_set_last(&page, last.key);
+    if (err == OK || err == ERR_NOT_FOUND)
+        err =
+            mvcc_list(mvcc, kv_view_at(mvcc_readable_revision(mvcc)), &query, &page, search->work);
+    if (err == OK && page.complete) {
+        cursor->n_ops++;
+        cursor->last_key = (struct kv_position){ 0 };
+    }
+    list_result_clear(&page);
+    return err;
+}
+
+static enum err walk_ranges(const struct overdue_search *search)
+{
+    struct due_cursor *cursor = search->cursor;
+    enum err err = OK;
+    while (err == OK && cursor->n_ops < search->n_ops && *search->work > 0) {
+        if (is_deferred_range(&search->ops[cursor->n_ops]))
+            err = walk_range(search, &search->ops[cursor->n_ops]);
+        else
+            cursor->n_ops++;
+    }
+    cursor->has_ended = cursor->n_ops == search->n_ops;
+    return err;
+}
+
+/* Either a walk through the ranges or a walk through all overdue keys gives the answer, and either
+ * may be by far the longer one.  So the two take turns, and the first to end decides. */
+static enum err refuse_overdue_in(struct statemachine *sm, uint64_t clock_ms,
+                                  struct due_cursor *cursor, const struct kv_op *ops,
+                                  uint32_t n_ops, uint64_t *work)
+{
+    enum { WORK_TURN = 64 * WORK_LOOKUP };
+    uint64_t left;
+    struct overdue_search search = { sm, clock_ms, cursor, ops, n_ops, &left };
+    enum err err;
+    do {
+        left = WORK_TURN;
+        err = leases_visit_overdue(sm, clock_ms, cursor, refuse_if_in_range, &search, &left);
+        work_spend(work, WORK_TURN - left);
+        if (err != OK || cursor->has_ended)
+            break;
+        left = WORK_TURN;
+        err = walk_ranges(&search);
+        work_spend(work, WORK_TURN - left);
+    } while (err == OK && !cursor->has_ended && *work > 0);
+    return end_read(sm, err);
 }
 
 enum err statemachine_refuse_overdue_in_list(struct statemachine *sm, uint64_t clock_ms,
@@ -217,44 +313,22 @@ enum err statemachine_refuse_overdue_in_list(struct statemachine *sm, uint64_t c
                                              const struct list_query *query, uint64_t *work)
 {
     unsigned char buf[KEY_SIZE_MAX];
-    struct slice bounds[2];
-    list_query_range(query, buf, &bounds[0], &bounds[1]);
-    return statemachine_visit_overdue(sm, clock_ms, cursor, refuse_if_in_range, bounds, work);
-}
-
-static bool is_deferred_range(const struct kv_op *op)
-{
-    return op->deferrable && op->scope != SCOPE_KEY && op->as_of == 0;
-}
-
-struct deferred_ranges {
-    struct command command;
-    uint64_t *work;
-};
-
-static enum err refuse_if_deferred(void *arg, struct slice key)
-{
-    const struct deferred_ranges *txn = arg;
-    work_spend(txn->work, txn->command.n);
-    for (uint32_t i = 0; i < txn->command.n; i++)
-        if (is_deferred_range(&txn->command.ops[i]) && operation_covers(&txn->command.ops[i], key))
-            return ERR_OVERDUE;
-    return OK;
+    struct kv_op range = { KV_GET, SCOPE_RANGE, .deferrable = true };
+    list_query_range(query, buf, &range.key, &range.end);
+    return refuse_overdue_in(sm, clock_ms, cursor, &range, 1, work);
 }
 
 enum err statemachine_refuse_overdue_in_txn(struct statemachine *sm, uint64_t clock_ms,
                                             struct due_cursor *cursor, struct slice command,
                                             uint64_t *work)
 {
-    struct deferred_ranges txn = { .work = work };
+    struct command txn;
     bool has_range = false;
-    if (command_decode(command, sm->ops, &txn.command) == OK)
-        for (uint32_t i = 0; i < txn.command.n; i++)
-            has_range = has_range || is_deferred_range(&txn.command.ops[i]);
+    if (command_decode(command, sm->ops, &txn) == OK)
+        for (uint32_t i = 0; i < txn.n; i++)
+            has_range = has_range || is_deferred_range(&txn.ops[i]);
     cursor->has_ended = !has_range;
-    return has_range
-               ? statemachine_visit_overdue(sm, clock_ms, cursor, refuse_if_deferred, &txn, work)
-               : OK;
+    return has_range ? refuse_overdue_in(sm, clock_ms, cursor, txn.ops, txn.n, work) : OK;
 }
 
 enum err statemachine_find_next_key_expiry(struct statemachine *sm, uint64_t *work)

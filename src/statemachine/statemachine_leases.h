@@ -134,7 +134,11 @@ struct due_cursor {
     /* The next read continues after the lease with this deadline and this id. */
     uint64_t deadline_ms, id;
     uint64_t n_leases; /* How many leases were read so far. */
-    bool has_ended;    /* True if the latest call found no further lease that is due. */
+    /* A search in ranges also walks the ranges themselves.  It has passed `n_ops` operations, and
+     * in the next one the key of the change `last_key`. */
+    struct kv_position last_key;
+    uint32_t n_ops;
+    bool has_ended; /* True if the latest call found nothing more to look at. */
 };
 /* Adds to `keys` the keys that were put with a time to live and seem to have expired by `clock_ms`,
  * a time on statemachine_lease_clock.  Starts after `cursor`, and advances it.  Deducts its cost
@@ -154,7 +158,8 @@ MUST_CHECK enum err statemachine_visit_overdue(struct statemachine *sm, uint64_t
                                                struct due_cursor *cursor, overdue_key_fn *fn,
                                                void *arg, uint64_t *work);
 /* These two search like statemachine_visit_overdue, and return ERR_OVERDUE for a key that `query`
- * covers, or that one of the deferrable ranges of the transaction `command` covers. */
+ * covers, or that one of the deferrable ranges of the transaction `command` covers.  They cost
+ * about twice as much as the overdue keys or the keys of those ranges, whichever are fewer. */
 MUST_CHECK enum err statemachine_refuse_overdue_in_list(struct statemachine *sm, uint64_t clock_ms,
                                                         struct due_cursor *cursor,
                                                         const struct list_query *query,

@@ -327,6 +327,65 @@ TEST(an_overdue_key_elsewhere_does_not_make_a_count_expensive)
     cluster_free(cluster);
 }
 
+/* Returns the cost of a request for code/, whose `n_keys` keys last, while `n_due` others are due.
+ */
+static uint64_t work_beside_backlog(enum request request, int n_keys, int n_due)
+{
+    struct kv_op keys[BATCH];
+    cluster = cluster_new(&(struct cluster_options){ .n = 1, .seed = 1 });
+    for (int n = 0; n < n_keys + n_due; n += BATCH) {
+        for (int i = 0; i < BATCH; i++)
+            keys[i] = n < n_keys ? append_to("code/", LONG_MS) : append_to("others/", TTL_MS);
+        write_now(keys, BATCH);
+    }
+    cluster_hold_disk(cluster, 0, true);
+    cluster_run(cluster, 2 * TTL_MS);
+    struct op op = request_of(request, 0);
+    submit(0, &op);
+    ck_assert_int_eq(await(&op), OK);
+    uint64_t work = op.work;
+    op_clear(&op);
+    cluster_free(cluster);
+    return work;
+}
+
+LOOP_TEST(a_range_costs_no_more_beside_a_larger_backlog, 0, 3)
+{
+    static const enum request requests[] = { COUNT, LATER_PAGE, DEFERRED_RANGE };
+    uint64_t few = work_beside_backlog(requests[_i], 4 * BATCH, 8 * BATCH);
+    ck_assert_uint_gt(few, 0);
+    ck_assert_uint_lt(work_beside_backlog(requests[_i], 4 * BATCH, 80 * BATCH), 2 * few);
+}
+
+LOOP_TEST(a_few_overdue_keys_do_not_make_a_request_visit_its_range, 0, 2)
+{
+    static const enum request requests[] = { LATER_PAGE, DEFERRED_RANGE };
+    uint64_t few = work_beside_backlog(requests[_i], 8 * BATCH, BATCH);
+    ck_assert_uint_lt(work_beside_backlog(requests[_i], 80 * BATCH, BATCH), 2 * few);
+}
+
+/* The walk through the range takes many turns, and still meets the key first. */
+TEST(a_search_finds_the_overdue_key_at_the_end_of_its_range)
+{
+    struct kv_op keys[BATCH];
+    struct statemachine *sm = start_with_lasting_keys("code/", true);
+    for (int n = 0; n < LASTING_KEYS; n += BATCH) {
+        for (int i = 0; i < BATCH; i++)
+            keys[i] = append_to("others/", LONG_MS);
+        write_now(keys, BATCH);
+    }
+    write_now((struct kv_op[]){ append_to("code/", 2 * LONG_MS) }, 1);
+    const struct list_query query = { .prefix = slice_text("code/") };
+    struct due_cursor cursor = { 0 };
+    enum err err = OK;
+    while (err == OK && !cursor.has_ended)
+        err =
+            statemachine_refuse_overdue_in_list(sm, 3 * LONG_MS, &cursor, &query, &(uint64_t){ 1 });
+    ck_assert_int_eq(err, ERR_OVERDUE);
+    ck_assert_uint_lt(cursor.n_leases, LASTING_KEYS / 2);
+    cluster_free(cluster);
+}
+
 TEST(an_overdue_key_elsewhere_does_not_hold_back_a_write_with_a_range)
 {
     struct kv_op keys[BATCH];
