@@ -76,6 +76,10 @@ void kv_fail_read(struct call *call)
                                                 .outcome = OUTCOME_NOT_APPLIED,
                                                 .oldest_revision = read->seen_revision,
                                                 .oldest_time_ms = read->seen_time_ms });
+    } else if (call->op.err == ERR_OUT_OF_RANGE && read->at.kind == WHEN_TIME) {
+        call_reject(call, ERR_OUT_OF_RANGE,
+                    "check the date and the zone; for the present, write now",
+                    "that time is in the future; the latest revision is %s", seen);
     } else if (call->op.err == ERR_OUT_OF_RANGE) {
         call_reject(call, ERR_OUT_OF_RANGE,
                     "GET /history lists the revisions; where an age is allowed, it needs a unit, "

@@ -119,7 +119,7 @@ class History(SharedCluster):
         changes = self.db.history("c/k")
         for node in self.cluster.nodes:
             with node.client() as db:
-                for moment in old.time, new.time - MS, new.time, new.time + HOUR:
+                for moment in old.time, new.time - MS, new.time, new.time + 1000 * MS:
                     wanted = next(change for change in changes if change.time <= moment)
                     self.assertEqual(db.get("c/k", at=moment).revision, wanted.revision)
                     self.assertEqual(db.list("c/", at=moment).revision, wanted.revision)

@@ -88,6 +88,16 @@ static void account_past_lookup(struct node *node, uint64_t *work, uint64_t work
     node->work_done += spent;
 }
 
+/* The latest revision is no answer for a time that has not come.  The client's clock may be a
+ * little ahead, and a time before a step of the clock may name an older revision. */
+static bool is_future(const struct node *node, struct when when, struct moment found)
+{
+    uint64_t now_ms = max_u64(cluster_clock_applied(node), found.time_ms);
+    return when.kind == WHEN_TIME && found.revision == statemachine_revision(node->sm) &&
+           cluster_clock_fits_state(node) && when.value > now_ms &&
+           !when_times_agree(when.value, now_ms);
+}
+
 /* Looks up the revision that was current at the past time `read->at`, such as 12:00.  Stores the
  * revision in `read->seen_revision`, and the lookup's status in `*err`.
  *
@@ -102,6 +112,8 @@ static bool resolve(struct node *node, struct read_point *read, uint64_t *work, 
         return false;
     const uint64_t now_ms = cluster_clock_applied(node);
     *err = statemachine_resolve(node->sm, read->at, now_ms, &moment);
+    if (*err == OK && is_future(node, read->at, moment))
+        *err = ERR_OUT_OF_RANGE;
     if (*err == ERR_BAD_REQUEST)
         read->choices = statemachine_time_choices(node->sm, read->at, now_ms);
     account_past_lookup(node, work, work_before);
@@ -154,7 +166,6 @@ bool query_has_overdue_keys(struct node *node, struct op *op)
 
 /* A count, the later pages of a list and the ranges of etcd's transactions are bound to a revision
  * before their keys are visited.  So such a read begins only when no key of its range is overdue.
- * Searching the overdue keys is usually much cheaper than visiting the range.
  *
  * Returns false if the search needs another turn.  Otherwise sets `*err`, to ERR_OVERDUE if the
  * read must wait. */
