@@ -351,11 +351,11 @@ static bool is_compatible(const struct call *call, const struct json_value *valu
     if (call->from_node && !supported->present)
         return problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
                            "a joining node must state the cluster_version that it supports");
-    if (supported->present && supported->count < call->node_status.cluster_version)
     if (supported->present && supported->count < PEER_CLUSTER_VERSION_MIN)
         return problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
                            "the new member " OUTDATED_PEER
                            "; a cluster of 0.2.0 must go through 0.3.0");
+    if (supported->present && supported->count < call->node_status.cluster_version)
         return problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
                            "the cluster version is %u, and the new member supports only %u",
                            call->node_status.cluster_version, (unsigned)supported->count);
