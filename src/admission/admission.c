@@ -451,38 +451,34 @@ uint64_t admission_client_key(const struct admission *admission,
     return client_hash_of(admission, CREDENTIAL_TOKEN, &credential->id, sizeof credential->id);
 }
 
-void admission_set_identities(struct admission *admission, const struct auth_limits *identities,
-                              uint32_t n)
+void admission_forget_identities(struct admission *admission)
 {
-    struct known_client *clients = memory_new_array(1 + 2 * (size_t)n, sizeof *clients);
     uint64_t root_key = client_hash_of(admission, CREDENTIAL_ROOT, "", 0);
-    size_t n_clients = 0;
-    clients[n_clients++] =
-        (struct known_client){ .client_key = root_key, .identity_key = root_key };
-    for (uint32_t i = 0; i < n; i++) {
-        const struct auth_token *token = identities[i].token;
-        struct known_client client = { .identity_key =
-                                           client_hash_of(admission, CREDENTIAL_TOKEN, &token->id,
-                                                          sizeof token->id) };
-        client.team = identities[i].team;
-        memcpy(client.roles, identities[i].roles, sizeof client.roles);
-        if (token->certificate || token->generation != 0) {
-            client.client_key = client_hash_of(admission, CREDENTIAL_CERTIFICATE, token->name.data,
-                                               token->name.size);
-            clients[n_clients++] = client;
-        }
-        if (token->certificate)
-            continue;
-        client.client_key = client.identity_key;
-        clients[n_clients++] = client;
-        /* Otherwise the token's first request would count as anonymous, and a flood of anonymous
-         * requests could keep it from ever reaching the node. */
-        struct credential credential = { .kind = CREDENTIAL_TOKEN, .id = token->id };
-        memcpy(credential.digest, token->digest, sizeof credential.digest);
-        admission_set_verified(admission, &credential, true);
+    client_rates_forget_all(admission->rates);
+    client_rates_set_known(admission->rates, root_key, root_key, &(struct auth_limits){ 0 });
+}
+
+void admission_set_identity(struct admission *admission, const struct auth_limits *identity)
+{
+    const struct auth_token *token = identity->token;
+    uint64_t id_key = client_hash_of(admission, CREDENTIAL_TOKEN, &token->id, sizeof token->id);
+    uint64_t name_key =
+        client_hash_of(admission, CREDENTIAL_CERTIFICATE, token->name.data, token->name.size);
+    if (identity->is_deleted) {
+        client_rates_forget(admission->rates, id_key);
+        client_rates_forget(admission->rates, name_key);
+        return;
     }
-    client_rates_set_known(admission->rates, clients, n_clients);
-    free(clients);
+    if (token->certificate || token->generation != 0)
+        client_rates_set_known(admission->rates, name_key, id_key, identity);
+    if (token->certificate)
+        return;
+    client_rates_set_known(admission->rates, id_key, id_key, identity);
+    /* Otherwise the token's first request would count as anonymous, and a flood of anonymous
+     * requests could keep it from ever reaching the node. */
+    struct credential credential = { .kind = CREDENTIAL_TOKEN, .id = token->id };
+    memcpy(credential.digest, token->digest, sizeof credential.digest);
+    admission_set_verified(admission, &credential, true);
 }
 
 struct client_rates *admission_rates(const struct admission *admission)

@@ -129,9 +129,9 @@ uint64_t admission_client_key(const struct admission *admission,
 /* Returns the key (a hash of the IP address) under which the rate limiter counts the requests of
  * all anonymous clients at `address`. */
 uint64_t admission_address_key(const struct admission *admission, const char *address);
-/* Replaces this module's copy of the cluster's `n` identities and their roles' limits. */
-void admission_set_identities(struct admission *admission, const struct auth_limits *identities,
-                              uint32_t n);
+/* These keep this module's copy of the cluster's identities and their roles' limits. */
+void admission_forget_identities(struct admission *admission);
+void admission_set_identity(struct admission *admission, const struct auth_limits *identity);
 /* Returns the limits on requests and bytes per second (client_rates.h). */
 struct client_rates *admission_rates(const struct admission *admission);
 

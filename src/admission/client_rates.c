@@ -1,7 +1,7 @@
 /* client_rates.c - looks up a client's limits, and counts its usage in rate limiters.
  *
  * The HTTP threads cannot read the replicated roles, so this module has a copy of each identity's
- * limits.  The node replaces the copy whenever roles or tokens change.
+ * limits.  The node reports each identity whose limits may have changed.
  *
  * There are at most TOKENS_MAX identities, but any number of strangers: addresses, and certificates
  * that match no identity.  So the two groups are counted in separate limiters.  A flood of
@@ -13,6 +13,7 @@
 #include <base/blob.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
+#include <base/rb_tree.h>
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -23,17 +24,11 @@
 
 enum { SECOND_MS = 1000, SPARE_RENEWALS_MIN = 100, RENEWAL_BYTES_MAX = 256 };
 
-/* A slot of the hash table of known clients.  It is free if `client_key` is 0. */
-struct slot {
+struct client {
+    RB_ENTRY(client) link;
     uint64_t client_key, identity_key, team;
     uint64_t limits[AUTH_RATES];
     struct blob *role_names[AUTH_RATES]; /* NULL where no role sets a limit. */
-};
-
-struct table {
-    struct slot *slots;
-    size_t size; /* A power of two, and more than twice the number of clients. */
-    bool has_limits;
 };
 
 struct group {
@@ -43,12 +38,13 @@ struct group {
 struct client_rates {
     /* False if there is no limit at all.  Requests then take no lock. */
     atomic_bool has_limits;
-    atomic_uint_fast64_t known_version; /* Grows whenever `known` is replaced. */
+    atomic_uint_fast64_t known_version; /* Grows whenever `known` changes. */
     /* Protects the rest.  It is held from the lookup of a limit until the usage is counted, because
      * counting against an outdated limit would reset the bucket. */
     pthread_mutex_t mutex;
     uint64_t shared[AUTH_RATES], each[AUTH_RATES];
-    struct table known;
+    RB_HEAD(client_tree, client) known;
+    size_t n_role_limits; /* How many limits the known clients have from their roles. */
     struct group identities, strangers;
 };
 
@@ -66,30 +62,28 @@ struct meters {
 
 /* ---- the limits */
 
-static struct table table_new(size_t n_clients)
+static int compare_clients(const struct client *a, const struct client *b)
 {
-    struct table table = { .size = 1 };
-    while (table.size <= 2 * n_clients)
-        table.size *= 2;
-    table.slots = memory_new_array(table.size, sizeof *table.slots);
-    return table;
+    return (a->client_key > b->client_key) - (a->client_key < b->client_key);
 }
 
-static void table_free(struct table *table)
+RB_GENERATE_PRIVATE(client_tree, client, link, compare_clients)
+
+static struct client *find_known(struct client_rates *rates, uint64_t client_key)
 {
-    for (size_t i = 0; i < table->size; i++)
-        for (enum auth_rate rate = 0; rate < AUTH_RATES; rate++)
-            blob_unref(table->slots[i].role_names[rate]);
-    free(table->slots);
+    return RB_FIND(client_tree, &rates->known, &(struct client){ .client_key = client_key });
 }
 
-/* Returns the client's slot, or the free slot where it belongs. */
-static struct slot *table_find(const struct table *table, uint64_t client_key)
+static void remove_known(struct client_rates *rates, struct client *client)
 {
-    size_t i = client_key & (table->size - 1);
-    while (table->slots[i].client_key != 0 && table->slots[i].client_key != client_key)
-        i = (i + 1) & (table->size - 1);
-    return &table->slots[i];
+    if (client == NULL)
+        return;
+    RB_REMOVE(client_tree, &rates->known, client);
+    for (enum auth_rate rate = 0; rate < AUTH_RATES; rate++) {
+        rates->n_role_limits -= client->role_names[rate] != NULL;
+        blob_unref(client->role_names[rate]);
+    }
+    free(client);
 }
 
 static void group_init(struct group *group)
@@ -114,7 +108,6 @@ struct client_rates *client_rates_new(void)
 {
     struct client_rates *rates = memory_new(sizeof *rates);
     pthread_mutex_init(&rates->mutex, NULL);
-    rates->known = table_new(0);
     group_init(&rates->identities);
     group_init(&rates->strangers);
     return rates;
@@ -124,14 +117,14 @@ void client_rates_free(struct client_rates *rates)
 {
     group_fini(&rates->identities);
     group_fini(&rates->strangers);
-    table_free(&rates->known);
+    client_rates_forget_all(rates);
     pthread_mutex_destroy(&rates->mutex);
     free(rates);
 }
 
 static void update_has_limits(struct client_rates *rates)
 {
-    bool has_limits = rates->known.has_limits;
+    bool has_limits = rates->n_role_limits > 0;
     for (enum auth_rate rate = 0; rate < AUTH_RATES; rate++)
         has_limits = has_limits || rates->shared[rate] != 0 || rates->each[rate] != 0;
     rates->has_limits = has_limits;
@@ -147,43 +140,55 @@ void client_rates_set_flags(struct client_rates *rates, const uint64_t shared[AU
     pthread_mutex_unlock(&rates->mutex);
 }
 
-static void table_add(struct table *table, const struct known_client *client)
+/* Ends a change of the known clients. */
+static void unlock_known(struct client_rates *rates)
 {
-    struct slot *slot = table_find(table, client->client_key);
-    if (slot->client_key != 0)
-        return; /* Two hashes collide. */
-    slot->client_key = client->client_key;
-    slot->identity_key = client->identity_key;
-    slot->team = client->team;
-    for (enum auth_rate rate = 0; rate < AUTH_RATES; rate++) {
-        if (client->roles[rate] == NULL)
-            continue;
-        slot->limits[rate] = client->roles[rate]->limits[rate];
-        slot->role_names[rate] = blob_copy(client->roles[rate]->name);
-        table->has_limits = true;
-    }
-}
-
-void client_rates_set_known(struct client_rates *rates, const struct known_client *clients,
-                            size_t n)
-{
-    struct table table = table_new(n);
-    for (size_t i = 0; i < n; i++)
-        table_add(&table, &clients[i]);
-    pthread_mutex_lock(&rates->mutex);
-    struct table old = rates->known;
-    rates->known = table;
     rates->known_version++;
     update_has_limits(rates);
     pthread_mutex_unlock(&rates->mutex);
-    table_free(&old);
+}
+
+void client_rates_set_known(struct client_rates *rates, uint64_t client_key, uint64_t identity_key,
+                            const struct auth_limits *identity)
+{
+    struct client *client = memory_new(sizeof *client);
+    *client = (struct client){ .client_key = client_key,
+                               .identity_key = identity_key,
+                               .team = identity->team };
+    pthread_mutex_lock(&rates->mutex);
+    for (enum auth_rate rate = 0; rate < AUTH_RATES; rate++) {
+        if (identity->roles[rate] == NULL)
+            continue;
+        client->limits[rate] = identity->roles[rate]->limits[rate];
+        client->role_names[rate] = blob_copy(identity->roles[rate]->name);
+        rates->n_role_limits++;
+    }
+    remove_known(rates, find_known(rates, client_key));
+    RB_INSERT(client_tree, &rates->known, client);
+    unlock_known(rates);
+}
+
+void client_rates_forget(struct client_rates *rates, uint64_t client_key)
+{
+    pthread_mutex_lock(&rates->mutex);
+    remove_known(rates, find_known(rates, client_key));
+    unlock_known(rates);
+}
+
+void client_rates_forget_all(struct client_rates *rates)
+{
+    pthread_mutex_lock(&rates->mutex);
+    while (!RB_EMPTY(&rates->known))
+        remove_known(rates, RB_ROOT(&rates->known));
+    unlock_known(rates);
 }
 
 static uint64_t team_of(void *arg, uint64_t client_key)
 {
     struct client_rates *rates = arg;
     pthread_mutex_lock(&rates->mutex);
-    uint64_t team = table_find(&rates->known, client_key)->team;
+    const struct client *client = find_known(rates, client_key);
+    uint64_t team = client != NULL ? client->team : 0;
     pthread_mutex_unlock(&rates->mutex);
     return team;
 }
@@ -209,25 +214,27 @@ static bool lock_meters(struct client_rates *rates, uint64_t client_key, struct 
     if (!rates->has_limits)
         return false;
     pthread_mutex_lock(&rates->mutex);
-    const struct slot *slot = table_find(&rates->known, client_key);
-    bool is_known = slot->client_key != 0;
-    const struct group *group = is_known ? &rates->identities : &rates->strangers;
+    const struct client stranger = { .identity_key = client_key };
+    const struct client *known = find_known(rates, client_key);
+    const struct client *client = known != NULL ? known : &stranger;
+    const struct group *group = known != NULL ? &rates->identities : &rates->strangers;
     for (enum auth_rate rate = 0; rate < AUTH_RATES; rate++) {
         out->own[rate] = (struct meter){
             .limiter = group->own[rate],
-            .key = is_known ? slot->identity_key : client_key,
-            .limit = slot->limits[rate] != 0 ? slot->limits[rate] : rates->each[rate],
+            .key = client->identity_key,
+            .limit = client->limits[rate] != 0 ? client->limits[rate] : rates->each[rate],
             .flag = each_flags[rate],
-            .role_name = slot->role_names[rate],
+            .role_name = client->role_names[rate],
         };
         out->shared[rate] = (struct meter){ .limiter = group->shared[rate],
                                             .limit = rates->shared[rate],
                                             .flag = shared_flags[rate] };
     }
     const struct meter *requests = &out->own[RATE_REQUESTS];
+    uint64_t limit = requests->limit != 0 ? requests->limit : rates->shared[RATE_REQUESTS];
     out->renewals = (struct meter){ .limiter = group->renewals,
                                     .key = requests->key,
-                                    .limit = MAX(requests->limit, SPARE_RENEWALS_MIN) };
+                                    .limit = limit != 0 ? MAX(limit, SPARE_RENEWALS_MIN) : 0 };
     return true;
 }
 
@@ -285,6 +292,14 @@ static void charge_request(const struct meter meters[AUTH_RATES], uint64_t bytes
     charge(&meters[RATE_BYTES], bytes, now_ms);
 }
 
+/* Returns how many of a client's `bytes` count against the limit for all clients.  A request may
+ * exceed the client's own limit by any amount, and only that client must wait for the excess. */
+static uint64_t shared_part_of(const struct meters *meters, uint64_t bytes)
+{
+    uint64_t own_limit = meters->own[RATE_BYTES].limit;
+    return own_limit != 0 ? MIN(bytes, own_limit) : bytes;
+}
+
 uint64_t client_rates_admit(struct client_rates *rates, uint64_t client_key, uint64_t bytes,
                             uint64_t now_ms, struct limit_name *met)
 {
@@ -294,7 +309,7 @@ uint64_t client_rates_admit(struct client_rates *rates, uint64_t client_key, uin
     uint64_t wait_ms = check(&meters, RATE_REQUESTS, 0, now_ms, met);
     if (wait_ms == 0) {
         charge_request(meters.own, bytes, now_ms);
-        charge_request(meters.shared, bytes, now_ms);
+        charge_request(meters.shared, shared_part_of(&meters, bytes), now_ms);
     }
     pthread_mutex_unlock(&rates->mutex);
     return wait_ms;
@@ -323,7 +338,7 @@ void client_rates_charge(struct client_rates *rates, uint64_t client_key, uint64
      * Only that client waits for those bytes. */
     const struct meter *shared = &meters.shared[RATE_BYTES];
     if (shared->limit != 0 && wait_ms_of(&meters.own[RATE_BYTES], 0, now_ms) == 0)
-        charge(shared, bytes, now_ms);
+        charge(shared, shared_part_of(&meters, bytes), now_ms);
     charge(&meters.own[RATE_BYTES], bytes, now_ms);
     pthread_mutex_unlock(&rates->mutex);
 }

@@ -23,16 +23,13 @@ void client_rates_free(struct client_rates *rates);
 void client_rates_set_flags(struct client_rates *rates, const uint64_t shared[AUTH_RATES],
                             const uint64_t each[AUTH_RATES]);
 
-/* A client that has an identity in the cluster.  A user with a password and a certificate is two
- * such clients with the same `identity_key`, under which their usage is counted. */
-struct known_client {
-    uint64_t client_key, identity_key, team;
-    const struct auth_role *roles[AUTH_RATES]; /* As in struct auth_limits. */
-};
-/* Replaces the known clients, and copies what it needs.  A client's usage is kept unless its limit
- * has changed. */
-void client_rates_set_known(struct client_rates *rates, const struct known_client *clients,
-                            size_t n);
+/* Adds or updates a *known* client, which has an identity in the cluster, and copies what it needs.
+ * A user with a password and a certificate is two clients with the same `identity_key`, under which
+ * their usage is counted.  The usage is kept unless the limit has changed. */
+void client_rates_set_known(struct client_rates *rates, uint64_t client_key, uint64_t identity_key,
+                            const struct auth_limits *identity);
+void client_rates_forget(struct client_rates *rates, uint64_t client_key);
+void client_rates_forget_all(struct client_rates *rates);
 /* Returns the teams of the known clients, for the budgets that they share. */
 struct budget_teams client_rates_teams(struct client_rates *rates);
 
@@ -43,7 +40,7 @@ uint64_t client_rates_admit(struct client_rates *rates, uint64_t client_key, uin
                             uint64_t now_ms, struct limit_name *met);
 /* Gives the renewal of a lease a second chance after client_rates_admit has refused it, so that a
  * client at its limit keeps its locks.  Returns true if the renewal is admitted.  Renewals have a
- * spare allowance: the client's own limit on requests again, and at least 100 per second. */
+ * spare allowance: the limit on requests again, if there is one, and at least 100 per second. */
 bool client_rates_admit_renewal(struct client_rates *rates, uint64_t client_key, uint64_t bytes,
                                 uint64_t now_ms);
 /* Counts more bytes for an admitted request, such as its response, or the stored values that it

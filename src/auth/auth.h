@@ -172,7 +172,8 @@ struct auth_token {
 struct auth_limits {
     const struct auth_token *token;
     const struct auth_role *roles[AUTH_RATES];
-    uint64_t team; /* See statemachine_team. */
+    uint64_t team;   /* See statemachine_team. */
+    bool is_deleted; /* If true, only `token` is set. */
 };
 
 /* The name of the built-in role that has all permissions and always exists.  etcd makes its clients

@@ -119,9 +119,11 @@ struct node_host {
      * success, the decrypted token replaces *credential.  On failure, *credential is unchanged.
      * The server implements this callback with admission_unseal.  May be NULL. */
     void (*unseal)(void *arg, struct credential *credential, const struct auth_token *stored);
-    /* Called with all `n` identities when the state has been loaded, and after roles or tokens have
-     * changed.  The array is valid only during the call.  May be NULL. */
-    void (*identities_changed)(void *arg, const struct auth_limits *identities, uint32_t n);
+    /* When the state has been loaded, the node calls the first function, and then the second for
+     * each identity.  Later it calls the second for each identity that an entry changes, also
+     * through a role.  Both may be NULL. */
+    void (*forget_identities)(void *arg);
+    void (*identity_changed)(void *arg, const struct auth_limits *identity);
     /* Called on the leader when it has completed a forwarded write that carries a trace context.
      * The program that embeds the node can then record a tracing span.  May be NULL. */
     void (*traced)(void *arg, const struct op *op, uint64_t took_us);

@@ -518,9 +518,14 @@ static void unseal(void *arg, struct credential *credential, const struct auth_t
     admission_unseal(process_of(arg)->admission, credential, stored, clock_wall_ms());
 }
 
-static void on_identities_changed(void *arg, const struct auth_limits *identities, uint32_t n)
+static void forget_identities(void *arg)
 {
-    admission_set_identities(process_of(arg)->admission, identities, n);
+    admission_forget_identities(process_of(arg)->admission);
+}
+
+static void on_identity_changed(void *arg, const struct auth_limits *identity)
+{
+    admission_set_identity(process_of(arg)->admission, identity);
 }
 
 static void on_traced(void *arg, const struct op *op, uint64_t took_us)
@@ -540,7 +545,8 @@ static int open_node(struct process *process)
     host.damaged = on_damaged;
     host.is_root = is_root;
     host.unseal = unseal;
-    host.identities_changed = on_identities_changed;
+    host.forget_identities = forget_identities;
+    host.identity_changed = on_identity_changed;
     host.traced = on_traced;
     process->config.bootstraps = !server_has_joined(&process->config.identity);
     enum err err =

@@ -46,9 +46,10 @@ uint64_t statemachine_team(const struct statemachine *sm, uint64_t client);
 /* Returns a counter that grows with every change of a role or token.  It restarts from 0 when the
  * state is loaded. */
 uint64_t statemachine_auth_changes(const struct statemachine *sm);
-/* Returns the limits of all *n identities, in an array that the caller frees.  Its pointers are
- * valid until the next entry is applied. */
-struct auth_limits *statemachine_list_limits(const struct statemachine *sm, uint32_t *n);
+/* Calls `fn` now for each identity, and later whenever an entry creates, changes or deletes one, or
+ * changes one of its roles.  The argument is valid only during the call. */
+typedef void identity_fn(void *arg, const struct auth_limits *identity);
+void statemachine_observe_identities(struct statemachine *sm, identity_fn *fn, void *arg);
 
 /* Returns true if at least one role or token exists. */
 bool statemachine_has_identities(const struct statemachine *sm);

@@ -365,9 +365,9 @@ static struct limit_name met;
 static void limit_ann(struct admission *admission, const struct auth_role *requests,
                       const struct auth_role *bytes)
 {
-    const struct auth_limits identities[] = { { .token = &ann, .roles = { requests, bytes } },
-                                              { .token = &bob } };
-    admission_set_identities(admission, identities, 2);
+    admission_set_identity(admission,
+                           &(struct auth_limits){ .token = &ann, .roles = { requests, bytes } });
+    admission_set_identity(admission, &(struct auth_limits){ .token = &bob });
 }
 
 static struct admission *open_with(struct admission_config config, const struct auth_role *requests,
@@ -375,6 +375,7 @@ static struct admission *open_with(struct admission_config config, const struct 
 {
     struct admission *admission;
     ck_assert(admission_open(&config, &admission, &why));
+    admission_forget_identities(admission);
     limit_ann(admission, requests, bytes);
     return admission;
 }
@@ -423,6 +424,44 @@ TEST(renewals_have_a_spare_allowance_that_is_limited_too)
                           rate == 3 ? 100 : 300);
         admission_close(admission);
     }
+}
+
+TEST(a_limit_on_bytes_alone_limits_no_renewals)
+{
+    struct admission *admission = open_with((struct admission_config){ 0 }, NULL, &narrow);
+    uint64_t key = key_of(admission, &ann);
+    ck_assert_uint_eq(admitted(admission, key, 4096), 1);
+    ck_assert_uint_eq(renewed(admission, key, 256), 1000);
+    admission_close(admission);
+}
+
+/* The bytes are those of the request, or are known only later, as those of a revert. */
+LOOP_TEST(what_exceeds_the_limit_of_a_client_delays_no_other_client, 0, 2)
+{
+    enum { HUGE = 1000 * 1000 };
+    struct admission *admission =
+        open_with((struct admission_config){ .request_bytes = 4096 }, NULL, &narrow);
+    uint64_t key = key_of(admission, &ann);
+    if (_i == 0)
+        ck_assert_uint_eq(admitted(admission, key, HUGE), 1);
+    else
+        client_rates_charge(admission_rates(admission), key, HUGE, 5000);
+    ck_assert_uint_ge(client_rates_admit(admission_rates(admission), key, 0, 5000, &met), 400000);
+    ck_assert_uint_eq(admitted(admission, key_of(admission, &bob), 1024), 2);
+    admission_close(admission);
+}
+
+TEST(a_deleted_identity_takes_its_limits_along)
+{
+    struct admission *admission = open_with((struct admission_config){ 0 }, &slow, NULL);
+    uint64_t by_name = key_of_certificate(admission, "ann");
+    ck_assert_uint_eq(admitted(admission, by_name, 0), 5);
+    admission_set_identity(admission, &(struct auth_limits){ .token = &ann, .is_deleted = true });
+    ck_assert_uint_eq(admitted(admission, by_name, 0), 1000);
+    limit_ann(admission, &slow, NULL);
+    admission_forget_identities(admission);
+    ck_assert_uint_eq(admitted(admission, by_name, 0), 1000);
+    admission_close(admission);
 }
 
 TEST(a_refusal_names_the_one_limit_that_it_met)

@@ -11,7 +11,6 @@
  *   - a restart would have too many entries to replay. */
 #include <node/apply/apply_log.h>
 
-#include <auth/auth.h>
 #include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/err.h>
@@ -82,7 +81,6 @@ struct applying {
     /* The total size of the entries applied since the state's last flush began.  After a crash,
      * they would have to be applied again. */
     uint64_t replay_bytes;
-    uint64_t published_auth_changes; /* statemachine_auth_changes at publish_identities. */
 };
 
 /* The HTTP threads must not access the state machine.  So copy its auth setting to
@@ -99,13 +97,10 @@ static void publish_auth(struct node *node)
 /* Gives the host the identities' rate limits, which the HTTP threads enforce. */
 static void publish_identities(struct node *node)
 {
-    uint32_t n;
-    node->applying->published_auth_changes = statemachine_auth_changes(node->sm);
-    if (node->host.identities_changed == NULL)
+    if (node->host.identity_changed == NULL)
         return;
-    struct auth_limits *identities = statemachine_list_limits(node->sm, &n);
-    node->host.identities_changed(node->host.arg, identities, n);
-    free(identities);
+    node->host.forget_identities(node->host.arg);
+    statemachine_observe_identities(node->sm, node->host.identity_changed, node->host.arg);
 }
 
 void apply_start(struct node *node)
@@ -193,8 +188,6 @@ bool apply_run(struct node *node, apply_fn *fn)
     uint64_t work_before = node->work;
     applying->fn = fn;
     log_writer_read(node, applied + 1, apply_one, node);
-    if (applying->published_auth_changes != statemachine_auth_changes(node->sm))
-        publish_identities(node);
     applying->is_behind = node->work == 0;
     if (applying->is_behind)
         node_wake(node);

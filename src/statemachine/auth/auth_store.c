@@ -67,7 +67,6 @@ struct token {
     /* The combined permissions of the token's roles.  `rights` points into the memory of those
      * roles. */
     struct auth_rights rights;
-    struct auth_limits limits; /* Cached like `rights`.  All zeros until it is computed. */
 };
 
 struct identities {
@@ -86,6 +85,8 @@ struct identities {
      * loaded from the store. */
     uint64_t version;
     uint64_t rows_changed; /* A running total, by which commands are charged for their work. */
+    identity_fn *observer; /* May be NULL. */
+    void *observer_arg;
 };
 
 enum { KEY_ROLE = 'r', KEY_TOKEN = 't', KEY_CLOCK = 'c', KEY_ENABLED = 'e' };
@@ -344,6 +345,32 @@ void auth_store_applied(struct statemachine *sm, const struct record *entry)
     }
 }
 
+/* ---- the observer */
+
+static void report_limits(const struct identities *all, const struct auth_token *token)
+{
+    if (all->observer == NULL)
+        return;
+    struct auth_limits limits = { .token = token, .team = team_of_token(token) };
+    const struct auth_role **highest = limits.roles;
+    for (uint32_t i = 0; i < token->n_roles; i++) {
+        const struct auth_role *role = find_role(all, token->roles[i]);
+        for (enum auth_rate rate = 0; rate < AUTH_RATES; rate++)
+            if (role->limits[rate] > (highest[rate] != NULL ? highest[rate]->limits[rate] : 0))
+                highest[rate] = role;
+    }
+    all->observer(all->observer_arg, &limits);
+}
+
+void statemachine_observe_identities(struct statemachine *sm, identity_fn *fn, void *arg)
+{
+    struct identities *all = sm->identities;
+    all->observer = fn;
+    all->observer_arg = arg;
+    for (uint32_t i = 0; i < all->n_tokens; i++)
+        report_limits(all, &all->tokens[i]->token);
+}
+
 /* ---- the roles and tokens in memory */
 
 static void free_role(struct role *role)
@@ -352,13 +379,12 @@ static void free_role(struct role *role)
     free(role);
 }
 
-/* Discards the token's cached permissions and limits, which point into its roles.  Must be called
+/* Discards the token's cached permissions, which point into its roles.  Must be called
  * before one of those roles is freed, and when the token's list of roles changes. */
 static void forget_rights(struct token *token)
 {
     auth_rights_fini(&token->rights);
     token->has_rights = false;
-    token->limits = (struct auth_limits){ 0 };
 }
 
 static void forget_rights_from_role(struct identities *all, struct slice role)
@@ -442,6 +468,7 @@ static bool keep_token(struct identities *all, struct slice row)
     all->n_tokens++;
     RB_INSERT(expiry_tree, &all->by_expiry, token);
     add_grants(all, token);
+    report_limits(all, &token->token);
     return true;
 }
 
@@ -459,6 +486,9 @@ static void drop_token(struct statemachine *sm, struct token *token)
     memmove(&all->by_name[j], &all->by_name[j + 1], (all->n_tokens - j) * sizeof all->by_name[0]);
     RB_REMOVE(expiry_tree, &all->by_expiry, token);
     remove_grants(all, token);
+    if (all->observer != NULL)
+        all->observer(all->observer_arg,
+                      &(struct auth_limits){ .token = &token->token, .is_deleted = true });
     free_token(token);
 }
 
@@ -479,6 +509,8 @@ static enum err set_role(struct statemachine *sm, struct slice row, struct kv_re
     valid = keep_role(all, row);
     ASSERT(valid);
     put_row(sm, role_key(role.name, key), row);
+    for (struct token *token = NULL; (token = next_with_role(all, role.name, token)) != NULL;)
+        report_limits(all, &token->token);
     *result = (struct kv_result){ .type = KV_SET, .created = !found };
     return OK;
 }
@@ -503,6 +535,7 @@ static enum err edit_token(struct statemachine *sm, struct token *token,
     ASSERT(valid);
     add_grants(sm->identities, token);
     put_row(sm, token_key(edited.id, key), blob_slice(row));
+    report_limits(sm->identities, &token->token);
     return OK;
 }
 
@@ -872,32 +905,6 @@ void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struc
 uint64_t statemachine_auth_changes(const struct statemachine *sm)
 {
     return sm->identities->rows_changed;
-}
-
-static void find_highest_limits(const struct identities *all, struct token *token)
-{
-    token->limits =
-        (struct auth_limits){ .token = &token->token, .team = team_of_token(&token->token) };
-    const struct auth_role **highest = token->limits.roles;
-    for (uint32_t i = 0; i < token->token.n_roles; i++) {
-        const struct auth_role *role = find_role(all, token->token.roles[i]);
-        for (enum auth_rate rate = 0; rate < AUTH_RATES; rate++)
-            if (role->limits[rate] > (highest[rate] != NULL ? highest[rate]->limits[rate] : 0))
-                highest[rate] = role;
-    }
-}
-
-struct auth_limits *statemachine_list_limits(const struct statemachine *sm, uint32_t *n)
-{
-    const struct identities *all = sm->identities;
-    struct auth_limits *list = memory_new_array(all->n_tokens + 1, sizeof *list);
-    for (uint32_t i = 0; i < all->n_tokens; i++) {
-        if (all->tokens[i]->limits.token == NULL)
-            find_highest_limits(all, all->tokens[i]);
-        list[i] = all->tokens[i]->limits;
-    }
-    *n = all->n_tokens;
-    return list;
 }
 
 void auth_list_clear(struct auth_list *list)
