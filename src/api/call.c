@@ -18,6 +18,7 @@
 #include <auth/auth.h>
 #include <base/arithmetic.h>
 #include <base/budget.h>
+#include <base/encoding/lock_key.h>
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/os/memory_limit.h>
@@ -163,14 +164,30 @@ static bool renews_lease(const struct route *route)
                              strcmp(route->label, "etcdserverpb.Lease/LeaseKeepAlive") == 0);
 }
 
+/* A holder reads its lock's key like this if a keepalive has not confirmed the key. */
+static bool checks_lock_key(const struct call *call)
+{
+    struct slice value;
+    return call->route != NULL && strcmp(call->route->label, "GET /kv") == 0 &&
+           http_request_query(call->http, "prefix", &value) && lock_key_is_unambiguous(value) &&
+           http_request_query_has(call->http, "limit", "1") &&
+           (http_request_query_has(call->http, "keys_only", "true") ||
+            http_request_query_has(call->http, "keys_only", "1"));
+}
+
 uint64_t call_apply_rates(struct call *call, size_t bytes)
 {
     struct client_rates *rates = call_rates(call);
     struct limit_name met;
     uint64_t now_ms = call_now_ms(call);
     uint64_t wait_ms = client_rates_admit(rates, call->client_key, bytes, now_ms, &met);
-    if (wait_ms == 0 || (renews_lease(call->route) &&
-                         client_rates_admit_renewal(rates, call->client_key, bytes, now_ms)))
+    if (wait_ms == 0)
+        return 0;
+    /* The key in such a read may be long, and the read has no body. */
+    bool is_read = checks_lock_key(call);
+    if ((is_read || renews_lease(call->route)) &&
+        client_rates_admit_renewal(rates, call->client_key,
+                                   is_read ? http_request_body(call->http).size : bytes, now_ms))
         return 0;
     call->limit = met;
     count_rate_refusal(call);

@@ -87,6 +87,15 @@ static struct holdfast_result *check_key(const struct holdfast_lease *lease,
     return result_failure(HOLDFAST_NOT_FOUND, "the key of the lock was deleted or replaced");
 }
 
+/* Returns true if the response to a keepalive has the lock's token, so its key needs no check. */
+static bool confirms_key(const struct holdfast_lease *lease, struct holdfast_result *renewed)
+{
+    cJSON *json = response_parse(&((struct result *)renewed)->body);
+    bool confirms = cJSON_GetNumberValue(tree_get(json, "token")) == (double)lease->token;
+    cJSON_Delete(json);
+    return confirms;
+}
+
 static struct holdfast_result *renew(struct holdfast_lease *lease, uint64_t timeout_ms)
 {
     const struct request request = { .method = "POST",
@@ -99,7 +108,7 @@ static struct holdfast_result *renew(struct holdfast_lease *lease, uint64_t time
     uint64_t sent_ms = monotonic_ms();
     struct holdfast_result *r =
         request_run(lease->db, request, &target, NULL, &call, RESPONSE_DOCUMENT);
-    if (r->error == HOLDFAST_OK && lease->key.size > 0) {
+    if (r->error == HOLDFAST_OK && lease->key.size > 0 && !confirms_key(lease, r)) {
         holdfast_result_free(r);
         r = check_key(lease, &call);
     }

@@ -217,6 +217,7 @@ struct keepalive_op {
 
     /* The node returns the lease's full time to live, and how much of that time is left. */
     uint64_t ttl_ms, remaining_ms;
+    uint64_t lock_token; /* See lock_token_of_lease. */
 };
 
 /* ---- reads */

@@ -164,6 +164,38 @@ class Limits(unittest.TestCase):
             self.assertEqual(stream.send(ID=int(lease, 16)).receive()["TTL"], 3600)
         self.assertIsNotNone(send(self.node, token))
 
+    def test_a_holder_at_its_limit_keeps_its_lock_and_sees_its_key_go(self):
+        set_limits(self.node, "slow", bytes=1)
+        token = self.token("keeper", "slow")
+        headers = {"Authorization": f"Bearer {token}"}
+        lock = ask(self.node, "POST", f"/locks/{'long' * 100}?ttl=1h").json()
+        self.assertTrue(is_limited(self.node, token))
+
+        def renew():
+            response = self.node.request("POST", f"/leases/{lock['lease']}/keepalive", None, headers)
+            self.assertEqual(response.status, 200)
+            return response.json().get("token")
+
+        def check(query=f"prefix={lock['key']}&limit=1&keys_only=1"):
+            response = self.node.request("GET", f"/kv?{query}", None, headers)
+            return response.json()["count"] if response.status == 200 else response.status
+
+        def attach(first, last):
+            puts = [{"type": "set", "key": f"a/{i}", "value": "", "lease": lock["lease"]} for i in range(first, last)]
+            expect_status(ask(self.node, "POST", "/batch", {"operations": puts}), 200)
+
+        attach(1, 256)
+        self.assertEqual((renew(), check()), (lock["token"], 1))
+        attach(256, 257)
+        self.assertEqual((renew(), check()), (None, 1))
+        for other in "prefix=a/&limit=1&keys_only=1", f"prefix={lock['key']}&limit=1", f"prefix={lock['key']}&keys_only=1":
+            self.assertEqual(check(other), 429)
+        expect_status(ask(self.node, "DELETE", f"/kv/{lock['key']}"), 200)
+        self.assertEqual((renew(), check()), (None, 0))
+        expect_status(ask(self.node, "DELETE", "/kv?prefix=a/"), 200)
+        expect_status(ask(self.node, "PUT", f"/kv/{lock['key']}?lease={lock['lease']}", {"value": ""}), 200)
+        self.assertGreater(renew(), lock["token"])
+
     def test_a_user_of_etcd_is_limited_in_an_open_stream_and_edits_keep_the_limit(self):
         etcd_auth.add_user(self.node, b"ann")
         token = etcd_auth.login(self.node, b"ann", b"pw")

@@ -51,13 +51,13 @@ async function revoke(caller, id, ttlMs) {
 async function renew(caller, grant, { timeoutMs = caller.timeoutMs, signal }) {
   const deadline = now() + timeoutMs,
     limits = () => ({ isUrgent: true, timeoutMs: deadline - now(), signal });
-  const { sinceSent } = await caller.send({
+  const { json, sinceSent } = await caller.send({
     kind: "repeatable",
     method: "POST",
     path: `/leases/${grant.id}/keepalive`,
     ...limits(),
   });
-  if (grant.lock) {
+  if (grant.lock && BigInt(json.token ?? 0) !== grant.lock.token) {
     const query = { prefix: grant.lock.key, limit: 1, keys_only: true };
     const {
       kvs: [item],

@@ -149,11 +149,11 @@ class AsyncLease:
     async def _renew(self, lease: str, timeout: float) -> None:
         request = Request("POST", f"/leases/{lease}/keepalive", urgent=True, timeout=timeout)
         deadline = now() + timeout
-        sent = (await self._caller.send(request)).sent
-        await self._check_key(lease, deadline - now())
-        self._renewed = sent
+        response = await self._caller.send(request)
+        await self._check_key(lease, response, deadline - now())
+        self._renewed = response.sent
 
-    async def _check_key(self, lease: str, timeout: float) -> None:
+    async def _check_key(self, lease: str, renewed: Response, timeout: float) -> None:
         """Raises LeaseLost if a lock's key is gone, which can happen while its lease lives."""
 
     async def _keep(self) -> None:
@@ -205,7 +205,9 @@ class AsyncLock(AsyncLease):
                 self.key, self.token = read_key(response.json), response.json["token"]
                 return response
 
-    async def _check_key(self, lease: str, timeout: float) -> None:
+    async def _check_key(self, lease: str, renewed: Response, timeout: float) -> None:
+        if renewed.json.get("token") == self.token:
+            return
         query = {"prefix": self.key, "limit": 1, "keys_only": True}
         page = await self._caller.call(Request("GET", "/kv", query, urgent=True, timeout=timeout))
         if [(kv["create_revision"], kv.get("lease")) for kv in page["kvs"]] != [(self.token, lease)]:

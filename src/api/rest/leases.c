@@ -137,12 +137,14 @@ void lease_delete(struct call *call)
 
 /* ---- Granting and renewing */
 
-static void reply_ttl(struct call *call, int status, uint64_t id, uint64_t ttl_ms)
+static void reply_ttl(struct call *call, int status, uint64_t id, uint64_t ttl_ms, uint64_t token)
 {
     struct json out;
     json_init_object(&out);
     json_id(&out, "lease", id);
     json_u64(&out, "ttl_ms", ttl_ms);
+    if (token != 0)
+        json_u64(&out, "token", token);
     call_reply_object(call, status, &out);
 }
 
@@ -156,7 +158,8 @@ static void on_renewed(struct call *call)
     if (call->replayed && call->op.err != ERR_NO_LEASE)
         call->op.outcome = OUTCOME_UNKNOWN;
     if (!call_op_failed(call))
-        reply_ttl(call, call->replayed ? 201 : 200, keepalive->lease, keepalive->ttl_ms);
+        reply_ttl(call, call->replayed ? 201 : 200, keepalive->lease, keepalive->ttl_ms,
+                  keepalive->lock_token);
 }
 
 /* Sends the response to POST /leases.
@@ -176,7 +179,7 @@ static void on_granted(struct call *call)
     if (call->replayed)
         call_keepalive(call, id, on_renewed);
     else
-        reply_ttl(call, 201, id, command.lease.ttl_ms);
+        reply_ttl(call, 201, id, command.lease.ttl_ms, 0);
 }
 
 void lease_keepalive_post(struct call *call)

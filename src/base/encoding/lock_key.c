@@ -68,9 +68,14 @@ uint64_t lock_lease_id(struct slice name, uint32_t limit, uint64_t random)
     return with_check(name, id);
 }
 
+bool lock_lease_may_have_limit(uint64_t lease)
+{
+    return lease >> TAG_SHIFT == 1;
+}
+
 uint32_t lock_lease_limit(struct slice name, uint64_t lease)
 {
     uint32_t limit = (uint32_t)(lease >> LIMIT_SHIFT & LIMIT_MASK) + 1;
-    bool is_record = lease >> TAG_SHIFT == 1 && lease == with_check(name, lease);
+    bool is_record = lock_lease_may_have_limit(lease) && lease == with_check(name, lease);
     return is_record ? limit : 0;
 }

@@ -37,5 +37,7 @@ bool lock_key_is_entry(struct slice prefix, struct slice key, uint64_t lease);
 uint64_t lock_lease_id(struct slice name, uint32_t limit, uint64_t random);
 /* Returns the limit that the id records for this lock, or 0 if it records none. */
 uint32_t lock_lease_limit(struct slice name, uint64_t lease);
+/* Returns false if the id records no limit for any lock. */
+bool lock_lease_may_have_limit(uint64_t lease);
 
 #endif

@@ -46,7 +46,7 @@ struct kv_result {
         uint64_t lease_id;
         uint64_t remaining_ms; /* A COMMAND_KEEP_LEASE returns the time until the lease expires. */
     };
-    uint64_t create_revision;
+    uint64_t create_revision; /* A COMMAND_KEEP_LEASE returns that of its lock's key, or 0. */
     union {
         uint64_t version;
         uint64_t ttl_ms; /* A COMMAND_KEEP_LEASE returns the full time to live of the lease. */

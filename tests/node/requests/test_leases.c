@@ -389,6 +389,43 @@ LOOP_TEST(a_keepalive_fails_if_its_entry_does_not_commit_in_time, 0, 2)
     cluster_free(cluster);
 }
 
+/* Otherwise the next leader would count the lease's time from its grant. */
+TEST(a_keepalive_behind_a_slow_entry_waits_until_its_own_entry_is_committed)
+{
+    struct cluster *cluster = start_three(1);
+    uint32_t leader = (uint32_t)cluster_await_leader(cluster);
+    struct node *node = cluster_node(cluster, leader);
+    const struct kv_op to_empty = { KV_REVERT, .scope = SCOPE_PREFIX, .key = slice_text("a/"),
+                                    .as_of = 1 };
+    commit(cluster, command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = TTL_MS }));
+    cluster_run(cluster, 100);
+    raft_index last = raft_last_index(node->raft);
+    struct op revert = { .type = OP_WRITE,
+                         .deadline_ms = cluster_now(cluster) + TTL_MS,
+                         .write.command = command_encode_program(&to_empty, 1),
+                         .done = note_done };
+    struct op keepalive = { .type = OP_KEEPALIVE,
+                            .deadline_ms = revert.deadline_ms,
+                            .keepalive.lease = LEASE,
+                            .done = note_done };
+    for (uint32_t i = 1; i < 3; i++)
+        cluster_hold_disk(cluster, (leader + i) % 3, true);
+    node_submit(node, &revert);
+    cluster_run(cluster, 20);
+    node_submit(node, &keepalive);
+    cluster_run(cluster, 60);
+    ck_assert_uint_eq(raft_last_index(node->raft), last + 2);
+    ck_assert_ptr_null(keepalive.user);
+    for (uint32_t i = 1; i < 3; i++)
+        cluster_hold_disk(cluster, (leader + i) % 3, false);
+    cluster_run(cluster, 100);
+    ck_assert(keepalive.user != NULL && keepalive.err == OK);
+    ck_assert(revert.user != NULL && revert.err == OK);
+    op_clear(&keepalive);
+    op_clear(&revert);
+    cluster_free(cluster);
+}
+
 /* The disks delay the expiry's entry, but heartbeats still confirm the leader.  The keepalive is
  * sent to each node in turn. */
 LOOP_TEST(a_keepalive_is_refused_once_the_expiry_is_proposed, 0, 3)

@@ -22,7 +22,9 @@
  *     because one of those entries may end the lease.
  *   - A leader may lose its leadership after it has queued the expiry of a lease, but before it has
  *     proposed that expiry.  It then drops the expiry, and does not propose it in a later term,
- *     because another leader may have renewed the lease in between. */
+ *     because another leader may have renewed the lease in between.
+ *
+ * A keepalive does not wait for another client's large write (slow_entry.h). */
 #include <node/requests/leases/leases.h>
 
 #include <auth/auth.h>
@@ -31,6 +33,8 @@
 #include <base/err.h>
 #include <node/replication/lease_clock.h>
 #include <node/requests/leases/expiry_backlog.h>
+#include <node/requests/leases/lock_token.h>
+#include <node/requests/leases/slow_entry.h>
 #include <node/requests/reads/reads.h>
 #include <node/requests/writes/writes.h>
 #include <node/shared/modes.h>
@@ -99,6 +103,7 @@ void leases_decode_keepalive(struct op *op)
         op_set_why(op, "write on all keys of the lease");
     op->keepalive.ttl_ms = op->err == OK ? result->results->ttl_ms : 0;
     op->keepalive.remaining_ms = op->err == OK ? result->results->remaining_ms : 0;
+    op->keepalive.lock_token = op->err == OK ? result->results->create_revision : 0;
 }
 
 /* Checks a keepalive for an own lease.  The lease must exist, and unless the keepalive is
@@ -136,6 +141,8 @@ static enum err renew(struct node *node, const struct command *command, struct k
     if (!statemachine_token_is_valid(node->sm, command))
         return ERR_UNAUTHENTICATED;
     bool ends = lease != NULL && lease->ending == node->term;
+    if (slow_entry_may_end_lease(node, command->lease.id))
+        return ERR_OVERDUE;
     if (lease == NULL)
         return check_own_lease(node, command, result);
     if (ends)
@@ -194,7 +201,9 @@ static void answer_keepalive(struct node *node, struct op *op, struct kv_result 
     node->complete(node, op);
 }
 
-/* A keepalive whose answer waits until its log entry, a COMMAND_RENEW_LEASE, is applied. */
+static void finish_keepalive(struct node *node, struct op *op, bool is_logged);
+
+/* A keepalive whose answer waits for its log entry, a COMMAND_RENEW_LEASE. */
 struct logged_keepalive {
     struct node *node;
     struct op *op;
@@ -218,7 +227,7 @@ static void on_renewal_logged(struct op *logged)
     } else if (logged->err == OK || logged->err == ERR_NO_LEASE) {
         /* The commit shows that a majority has followed this node in the entry's term. */
         waiting.op->write.confirming_term = logged->write.only_term;
-        leases_confirmed(node, waiting.op);
+        finish_keepalive(node, waiting.op, logged->err == OK && !waiting.is_own);
     } else if (logged->err == ERR_NO_LEADER) {
         writes_submit(node, waiting.op);
     } else if (waiting.is_own) {
@@ -256,24 +265,23 @@ static bool log_renewal(struct node *node, struct op *op, uint64_t id)
     return true;
 }
 
-bool leases_confirmed(struct node *node, struct op *op)
+/* `is_logged` says that the keepalive's own COMMAND_RENEW_LEASE is committed. */
+static void finish_keepalive(struct node *node, struct op *op, bool is_logged)
 {
     struct kv_result renewed = { 0 };
     struct command command;
-    if (!op_is_write(op) || op->write.confirming_term == 0)
-        return false;
     if (op->write.confirming_term != node->term && node->role == RAFT_LEADER) {
         /* This keepalive has waited for a majority to confirm this node's leadership, but the
          * confirmation was requested in an earlier term.  Since then, another leader may have
          * appended an entry that ends the lease, and this node may not have applied that entry yet.
          * So request a new confirmation. */
         submit_keepalive(node, op);
-        return true;
+        return;
     }
     op->write.confirming_term = 0;
     if (node->role != RAFT_LEADER) {
         writes_submit(node, op); /* The keepalive goes on to the next leader. */
-        return true;
+        return;
     }
     bool is_valid = command_decode(blob_slice(op->write.command), NULL, &command) == OK &&
                     command.type == COMMAND_KEEP_LEASE;
@@ -281,12 +289,22 @@ bool leases_confirmed(struct node *node, struct op *op)
     if (err == ERR_OVERDUE) {
         op->write.confirming_term = node->term;
         reads_await_next_entry(node, op);
-        return true;
+        return;
     }
     op->err = err;
-    if (op->err == OK && !command.readonly && log_renewal(node, op, command.lease.id))
-        return true;
+    if (op->err == OK && !command.readonly) {
+        if (!is_logged && log_renewal(node, op, command.lease.id))
+            return;
+        renewed.create_revision = lock_token_of_lease(node, command.lease.id);
+    }
     answer_keepalive(node, op, &renewed);
+}
+
+bool leases_confirmed(struct node *node, struct op *op)
+{
+    if (!op_is_write(op) || op->write.confirming_term == 0)
+        return false;
+    finish_keepalive(node, op, false);
     return true;
 }
 
@@ -297,10 +315,10 @@ enum {
      * deadline, and WORK_EXPIRY is for proposing one lease's revocation. */
     WORK_CHECK = 8,
     WORK_EXPIRY = 128,
-    /* The node answers no keepalives while it applies an entry, so a slow entry could make a
-     * healthy client lose its lease.  So a grace period, in which no lease expires, follows each
-     * entry that takes at least LONG_ENTRY_MS.  The period lasts as long as the entry took, but at
-     * most GRACE_MAX_MS. */
+    /* A new leader answers no keepalives until it has applied its predecessor's last entry.  If
+     * that is slow, a healthy client could lose its lease.  So a grace period, in which no lease
+     * expires, follows each entry that takes at least LONG_ENTRY_MS.  The period lasts as long as
+     * the entry took, but at most GRACE_MAX_MS. */
     LONG_ENTRY_MS = 100,
     GRACE_MAX_MS = 1000,
 };

@@ -24,7 +24,7 @@ void leases_take_keepalives(struct node *node);
  *
  * Normally `op` is answered at once.  But a lease's first keepalive in each term needs a log entry,
  * as does every keepalive for a key that was put with a time to live.  This function then proposes
- * the entry, and `op` is answered once the entry is applied.  If the lease is about to end, `op`
+ * the entry, and `op` is answered after it.  If the lease is about to end, `op`
  * waits for that end. */
 bool leases_confirmed(struct node *node, struct op *op);
 

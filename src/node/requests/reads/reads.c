@@ -30,6 +30,7 @@
 #include <node/replication/raft_core.h>
 #include <node/requests/access.h>
 #include <node/requests/reads/queries.h>
+#include <node/requests/writes/writes.h>
 #include <node/shared/modes.h>
 #include <node/shared/peers.h>
 #include <node/shared/timeouts.h>
@@ -221,10 +222,15 @@ static void stop_revision_wait(struct node *node, struct op *op)
     node->reads->n_behind--;
 }
 
+static bool is_keepalive(const struct op *op)
+{
+    return op_is_write(op) && op->write.confirming_term != 0;
+}
+
 /* Returns the last log index whose effects the read `op` can see. */
 static raft_index visible_index(const struct node *node, const struct op *op)
 {
-    bool reads_leases = op->type == OP_LEASE_GET || op->type == OP_LEASE_LIST;
+    bool reads_leases = op->type == OP_LEASE_GET || op->type == OP_LEASE_LIST || is_keepalive(op);
     bool is_for_backup_or_digest = op->type == OP_ENTRIES || (op->need.areas & AREA_BACKUP) != 0;
     if (reads_leases || op->type == OP_QUOTA_LIST || op->type == OP_HISTORY ||
         is_for_backup_or_digest)
@@ -402,6 +408,9 @@ void reads_run_large(struct node *node)
 
 static void set_read_index(struct node *node, struct op *op, raft_index index)
 {
+    /* A keepalive looks at a slow entry itself, instead of waiting for it (slow_entry.h). */
+    if (writes_end_with_slow_entry(node, index))
+        index = is_keepalive(op) ? writes_slow_entry(node) - 1 : writes_slow_entry(node);
     op->read.index = index;
     if (op->read.stage == READ_INDEX_ONLY || index <= visible_index(node, op))
         serve(node, op);
@@ -472,7 +481,8 @@ void reads_await_next_entry(struct node *node, struct op *op)
 {
     node->n_reads++;
     op->read.stage = READ_BARRIER;
-    set_read_index(node, op, visible_index(node, op) + 1);
+    op->read.index = visible_index(node, op) + 1;
+    wait_to_catch_up(node, op, &node->reads->applying);
 }
 
 void reads_submit_auth_recheck(struct node *node, struct op *op)

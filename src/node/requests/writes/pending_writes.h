@@ -50,6 +50,8 @@ struct writes {
         /* The pause before the leader may propose the next write from `queue`. */
         struct cost_pause pause;
     } expensive[NOT_EXPENSIVE];
+    /* The last of the renewals that directly follow the slow entry, or else that entry. */
+    raft_index last_renewal;
     /* The leader proposes MODERATELY_EXPENSIVE writes in groups.  It pauses after each group,
      * instead of after each write. */
     struct cost_groups groups;

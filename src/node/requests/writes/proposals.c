@@ -3,8 +3,10 @@
 #include <node/requests/writes/proposals.h>
 
 #include <base/arithmetic.h>
+#include <base/blob.h>
 #include <base/err.h>
 #include <base/histogram.h>
+#include <base/slice.h>
 #include <node/apply/flush_policy.h>
 #include <node/fair_queue.h>
 #include <node/log/log_writer.h>
@@ -21,6 +23,8 @@
 #include <node/space/space.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_leases.h>
+#include <wire/command/command.h>
+#include <wire/command/command_header.h>
 #include <wire/log_record.h>
 
 enum {
@@ -80,6 +84,8 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
     } else {
         w->expensive[cost].proposed_us = now_us;
     }
+    if (cost == EXPENSIVE_READS)
+        w->last_renewal = index;
     node->stats.proposals += n;
     node->stats.proposal_batches++;
     histogram_add(&node->stats.batch_entries, n);
@@ -116,20 +122,84 @@ static bool batch_is_due(struct node *node)
     return !w->waits_for_more;
 }
 
+/* ---- behind a slow entry
+ *
+ * Reads can run during a large delete (statemachine_readable_index), and keepalives during any slow
+ * entry.  If another write were committed behind it, both would have to wait for that write, and so
+ * for the whole slow entry. */
+
+raft_index writes_slow_entry(const struct node *node)
+{
+    raft_index index = node->writes->expensive[EXPENSIVE_READS].index;
+    return index > statemachine_applied(node->sm) ? index : 0;
+}
+
+bool writes_end_with_slow_entry(const struct node *node, raft_index index)
+{
+    raft_index slow = writes_slow_entry(node);
+    return slow != 0 && index >= slow && index <= node->writes->last_renewal;
+}
+
+static bool renews_granted_lease(const struct node *node, const struct op *op)
+{
+    struct slice bytes = blob_slice(op->write.command);
+    struct command command;
+    return command_has_type(bytes, COMMAND_RENEW_LEASE) &&
+           command_decode(bytes, NULL, &command) == OK &&
+           statemachine_lease(node->sm, command.lease.id) != NULL;
+}
+
+static void propose_renewals(struct node *node)
+{
+    struct writes *w = node->writes;
+    struct op_list renewals = TAILQ_HEAD_INITIALIZER(renewals);
+    bool are_adjacent = raft_last_index(node->raft) == w->last_renewal;
+    struct op *op, *next;
+    TAILQ_FOREACH_SAFE (op, &w->queues[GATHERING], link, next) {
+        if (!renews_granted_lease(node, op))
+            continue;
+        TAILQ_REMOVE(&w->queues[GATHERING], op, link);
+        TAILQ_INSERT_TAIL(&renewals, op, link);
+    }
+    if (!TAILQ_EMPTY(&renewals))
+        propose(node, &renewals, NOT_EXPENSIVE);
+    TAILQ_CONCAT(&w->queues[GATHERING], &renewals, link);
+    if (are_adjacent)
+        w->last_renewal = raft_last_index(node->raft);
+}
+
+/* A renewal is logged for the next leader, which applies all committed entries before it expires a
+ * lease.  So its keepalive need not wait until this leader has applied it. */
+static void complete_committed_renewals(struct node *node)
+{
+    struct op_list *proposed = &node->writes->proposed;
+    struct op *op, *next;
+    TAILQ_FOREACH_SAFE (op, proposed, link, next) {
+        raft_index index = op->write.proposed.index;
+        if (op->write.proposed.term != node->term || index > node->commit ||
+            index == writes_slow_entry(node) || !writes_end_with_slow_entry(node, index))
+            continue;
+        TAILQ_REMOVE(proposed, op, link);
+        pending_write_done(node, op, OK, OUTCOME_APPLIED);
+    }
+}
+
+/* ---- choosing the next batch */
+
 void proposals_run(struct node *node)
 {
+    bool is_behind_slow_entry = writes_slow_entry(node) != 0;
+    if (is_behind_slow_entry)
+        complete_committed_renewals(node);
     /* Group commit: while a write to the log is in progress, propose nothing.  Clients' writes then
-     * accumulate, and go into the next batch together.  Also propose nothing while the state's
-     * write buffer is full. */
-    if (node->n_log_writes > 0 || flush_limit_work(node, 1) == 0)
+     * accumulate, and go into the next batch together. */
+    if (node->n_log_writes > 0)
         return;
-    /* EXPENSIVE_READS is the class of writes that have to read much data when they are applied. */
-    raft_index slow_entry = node->writes->expensive[EXPENSIVE_READS].index;
-    /* Propose nothing until `slow_entry` is fully applied.  This matters if it is a large delete.
-     * Reads can run during such a delete, because they treat its keys as already gone
-     * (statemachine_readable_index).  But if a later entry were committed, linearizable reads would
-     * have to wait for that entry, and so for the whole delete. */
-    if (statemachine_applied(node->sm) < slow_entry)
+    if (is_behind_slow_entry) {
+        propose_renewals(node);
+        return;
+    }
+    if (flush_limit_work(node, 1) == 0) /* The state's write buffer is full. */
         return;
     if (expensive_writes_next_is_due(node, EXPENSIVE_READS)) {
         propose_expensive(node, EXPENSIVE_READS);

@@ -40,6 +40,13 @@ void writes_run(struct node *node);
 /* Removes and returns the oldest queued request to renew a lease, or returns NULL if there is none.
  * The leader answers these requests without writing a log entry (leases.h). */
 struct op *writes_take_keepalive(struct node *node);
+/* A *slow entry* is a write of the class EXPENSIVE_READS, which can take seconds to apply.  Until
+ * it is applied, its leader proposes only renewals of granted leases, and completes those as soon
+ * as they are committed.  Returns the index of this leader's unapplied slow entry, or 0. */
+raft_index writes_slow_entry(const struct node *node);
+/* Returns true if the entry at `index` is that slow entry, or one of the renewals directly behind
+ * it, which change nothing that a client can read. */
+bool writes_end_with_slow_entry(const struct node *node, raft_index index);
 /* Returns the time at which the leader must propose the writes that it is delaying, either to fill
  * a batch or to pause between groups of expensive writes.  Returns UINT64_MAX if there is no such
  * delay. */
