@@ -16,6 +16,7 @@
 #include <base/pattern.h>
 
 #include <cjson/cJSON.h>
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -251,6 +252,19 @@ static bool read_list_filters(struct reading *r, struct kv_op *op)
     return true;
 }
 
+/* Without a separator, a pop of "email" would take the key "email_settings".  The log may have such
+ * operations from earlier releases, so the state machine accepts them. */
+static bool check_queue(struct reading *r, const struct kv_op *op)
+{
+    if (op->type != KV_APPEND && op->type != KV_POP)
+        return true;
+    int last = op->key.size > 0 ? ((const unsigned char *)op->key.data)[op->key.size - 1] : '0';
+    return (last < 0x80 && !isalnum(last)) ||
+           problem_set(r->problem, ERR_BAD_REQUEST, "as in \"prefix\":\"jobs/\"",
+                       "%sthe prefix of a queue must end in a separator, such as \"/\" or \":\"",
+                       r->where);
+}
+
 static bool reject_type(struct slice type, const char *where, struct problem *problem)
 {
     char hint[PROBLEM_TEXT_MAX] = "known types";
@@ -299,9 +313,11 @@ bool batch_read_operation(const struct cJSON *element, const char *where, bool o
     if (op->type == KV_APPEND && !problem_check_size(problem, where, "prefix", op->key.size,
                                                      KEY_SIZE_MAX - APPEND_SUFFIX_SIZE))
         return false;
-    return read_conditions(r, op) && read_number(r, op) && read_expiry(r, op) &&
-           (op->type != KV_POP || read_claim(r, op)) && read_list_filters(r, op) &&
+    return check_queue(r, op) && read_conditions(r, op) && read_number(r, op) &&
+           read_expiry(r, op) && (op->type != KV_POP || read_claim(r, op)) &&
+           read_list_filters(r, op) &&
            problem_check_key(problem, where, op->key, op->scope == SCOPE_PREFIX) &&
+
            problem_check_size(problem, where, "value", op->value.size, VALUE_SIZE_MAX);
 }
 

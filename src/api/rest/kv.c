@@ -273,15 +273,15 @@ bool kv_check_all_keys(const struct call *call, const struct kv_op *ops, size_t 
                        struct problem *problem)
 {
     for (const struct kv_op *op = ops; op < ops + n; op++) {
-        bool removes_data = op->type == KV_DELETE || op->type == KV_POP || op->type == KV_REVERT;
+        bool removes_data = op->type == KV_DELETE || op->type == KV_REVERT;
         if (!removes_data || op->key.size > 0)
             continue;
         const char *header = http_request_header(call->http, "Holdfast-All-Keys");
-        const char *verb = op->type == KV_DELETE ? "delete every" : "revert every";
         return (header != NULL && strcmp(header, "true") == 0) ||
                problem_set(problem, ERR_BAD_REQUEST,
                            "if that is intended, add the header Holdfast-All-Keys: true",
-                           "an empty prefix would %s key", op->type == KV_POP ? "pop any" : verb);
+                           "an empty prefix would %s every key",
+                           op->type == KV_DELETE ? "delete" : "revert");
     }
     return true;
 }

@@ -18,8 +18,8 @@ void kv_fail_read(struct call *call);
  * this check always fits into one log entry. */
 bool kv_request_fits(const struct call *call, const char *subject, size_t size,
                      struct problem *problem);
-/* Returns false, with the error in `problem`, if one of the `n` operations deletes, pops or reverts
- * with an empty prefix, and the request does not say in a header that it means all keys. */
+/* Returns false, with the error in `problem`, if one of the `n` operations deletes or reverts with
+ * an empty prefix, and the request does not say in a header that it means all keys. */
 bool kv_check_all_keys(const struct call *call, const struct kv_op *ops, size_t n,
                        struct problem *problem);
 

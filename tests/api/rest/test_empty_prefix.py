@@ -15,7 +15,7 @@ class EmptyPrefix(SharedCluster):
         return ask(self.node, "PUT", "/auth/roles/app", {"permissions": permissions})
 
     def test_it_removes_keys_only_with_the_header(self):
-        delete, pop = {"type": "delete_prefix", "prefix": ""}, {"type": "pop", "prefix": ""}
+        delete = {"type": "delete_prefix", "prefix": ""}
         self.db.delete_all()
         absent = [{"key": "a", "exists": False}]
         for request in (
@@ -23,8 +23,6 @@ class EmptyPrefix(SharedCluster):
             lambda _: ("DELETE", "/kv?prefix", None),
             lambda _: ("POST", "/batch", {"operations": [{"type": "set", "key": "b", "value": ""}, delete]}),
             lambda _: ("POST", "/batch", {"operations": [{"type": "delete_prefix", "prefix_b64": ""}]}),
-            lambda _: ("POST", "/batch", {"operations": [pop]}),
-            lambda _: ("POST", "/txn", {"then": [pop]}),
             lambda _: ("POST", "/txn", {"if": absent, "else": [delete]}),
             lambda revision: ("POST", "/revert", {"prefix": "", "to": revision - 1}),
             lambda revision: ("POST", "/revert", {"prefix_b64": "", "undo": revision}),
