@@ -60,7 +60,8 @@ def text(limit, enforced=True, others=0):
             yield Value("0xff above the limit", "\xff" * (limit + 1))
         else:
             yield Value("0xff", "\xff")
-        yield Value("at the limit", fresh(limit - others), ACCEPTED if enforced else None)
+        end = "/" if limit == MAX["KEY_SIZE_MAX"] else ""  # as the prefix of a queue needs
+        yield Value("at the limit", fresh(limit - others - len(end)) + end, ACCEPTED if enforced else None)
         yield Value("above the limit", fresh(limit + 1), REFUSED if enforced else None)
         if in_body and far > limit + 1:
             yield Value("far above the limit", fresh(far), REFUSED if enforced else None)

@@ -20,9 +20,11 @@
 #include <base/slice.h>
 #include <http/http.h>
 #include <node/op.h>
+#include <statemachine/statemachine_reads.h>
 #include <wire/command/command_idempotency.h>
 #include <wire/command/command_program.h>
 #include <wire/command/command_result.h>
+#include <wire/kv.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>
@@ -32,7 +34,8 @@ struct reverting {
     struct cJSON *tree; /* The parsed body, which is kept because op.key points into it. */
     struct kv_op op;
     struct when to;
-    uint64_t time_ms; /* The time of the target revision, op.as_of. */
+    uint64_t time_ms;  /* The time of the target revision, op.as_of. */
+    uint64_t revision; /* The store's revision after the revert. */
 };
 
 #define NO_SUCH_REVISION UINT64_MAX
@@ -73,7 +76,7 @@ static void reply_reverted(struct call *call, const struct kv_result *result)
     const struct reverting *reverting = call->ctx;
     struct json out;
     json_init_object(&out);
-    json_u64(&out, "revision", call->op.write.result->revision);
+    json_u64(&out, "revision", reverting->revision);
     json_u64(&out, "to", result->reverted_to);
     /* Send `time_ms` only if it is the time of the revision that was really restored.  A retry gets
      * the stored result of the original request.  But a target such as "an hour ago" may by now
@@ -88,6 +91,68 @@ static void reply_reverted(struct call *call, const struct kv_result *result)
     write_keys(&out, result->value);
     call_reply_object(call, 200, &out);
 }
+
+/* ---- An undo that has found nothing to do
+ *
+ * Its keys may have their earlier values already.  But if the revision has changed none of them,
+ * the revision or the name was mistyped.  The entry's result does not tell the two apart, so the
+ * history is searched, from the end of that revision backward. */
+
+static void on_searched(struct call *call);
+
+static void search_undone(struct call *call, struct kv_position before)
+{
+    enum { EXAMINED_BYTES_MAX = 256 * 1024 };
+    const struct kv_op *op = &((const struct reverting *)call->ctx)->op;
+    struct history_query *query = &call_prepare(call, OP_HISTORY)->history.query;
+    const struct list_query range =
+        op->scope == SCOPE_KEY ? (struct list_query){ 0 } : list_query_of(op);
+    *query = (struct history_query){ .key = op->scope == SCOPE_KEY ? op->key : slice_of(NULL, 0),
+                                     .prefix = range.prefix,
+                                     .start = range.start,
+                                     .end = range.end,
+                                     .before = before,
+                                     .keys_only = true,
+                                     .limit = 1,
+                                     .examined_max = EXAMINED_BYTES_MAX };
+    call_submit_linearizable(call, on_searched);
+}
+
+static void on_searched(struct call *call)
+{
+    const struct kv_op *op = &((const struct reverting *)call->ctx)->op;
+    const struct history_result *page = &call->op.history.page;
+    const uint64_t undone = op->as_of + 1;
+    struct kv_change change;
+    if (call_op_failed(call))
+        return;
+    bool has_change = encoded_items_next_change(&page->changes, &(size_t){ 0 }, &change);
+    if ((has_change && change.item.revision == undone) || page->oldest.revision >= undone)
+        reply_reverted(call, &(struct kv_result){ .reverted_to = op->as_of });
+    else if (!has_change && page->more && page->before.revision >= undone)
+        search_undone(call, page->before);
+    else
+        call_reject(call, ERR_KEY_NOT_FOUND,
+                    op->scope == SCOPE_KEY ? "check the revision and the key, or give a prefix"
+                                           : "check the revision and the prefix",
+                    "revision %" PRIu64 " changed no key %s, so nothing was undone", undone,
+                    op->scope == SCOPE_KEY ? "of this name" : "with this prefix");
+}
+
+static void reply_or_search(struct call *call, const struct command_result *result)
+{
+    struct reverting *reverting = call->ctx;
+    const struct kv_op *op = &reverting->op;
+    const struct kv_result *counts = &result->results[0];
+    reverting->revision = result->revision;
+    if (op->undo && op->key.size > 0 && op->as_of != NO_SUCH_REVISION &&
+        counts->put + counts->deleted + counts->skipped == 0)
+        search_undone(call, kv_view_at(op->as_of + 1));
+    else
+        reply_reverted(call, counts);
+}
+
+/* ---- Failures, and the steps of a revert */
 
 static void on_revision_examined(struct call *call)
 {
@@ -160,7 +225,7 @@ static void on_reverted(struct call *call)
         call_fail_outcome(call, OUTCOME_APPLIED, ERR_INTERNAL, "",
                           "the revert was applied, but its result is damaged");
     else if (!call_op_failed(call))
-        reply_reverted(call, &result->results[0]);
+        reply_or_search(call, result);
 }
 
 /* Submits the revert after its target revision has been looked up.
@@ -176,6 +241,13 @@ static void on_target_resolved(struct call *call)
     bool may_be_retry = is_gone && call->idempotency.key.size > 0;
     if (call->op.err != OK && !may_be_retry) {
         kv_fail_read(call);
+        return;
+    }
+    bool is_time = reverting->to.kind == WHEN_TIME || reverting->to.kind == WHEN_AGE;
+    if (call->op.err == OK && is_time && call->op.read.seen_revision == 1) {
+        call_reject(call, ERR_OUT_OF_RANGE,
+                    "choose a later time; to delete the keys, revert to revision 1",
+                    "that time is before the cluster's first write");
         return;
     }
     reverting->op.as_of = may_be_retry ? NO_SUCH_REVISION : call->op.read.seen_revision;

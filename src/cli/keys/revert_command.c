@@ -119,73 +119,60 @@ static int show_reverted(struct session *session, const struct holdfast_result *
     return COMMAND_FAILED;
 }
 
-/* Returns the newest change in `page` whose revision is at most `revision`, or NULL. */
-static const struct holdfast_past_change *newest_up_to(const struct holdfast_result *page,
-                                                       uint64_t revision)
-{
-    for (size_t i = 0; i < page->count; i++)
-        if (page->changes[i].kv.revision <= revision)
-            return &page->changes[i];
-    return NULL;
-}
-
-/* Finds out whether the history has a change of the keys that `revert` selects.  For an undo, only
- * a change in its revision counts.  Returns the exit status, and prints the error of a request. */
-static int look_for_change(struct session *session, const struct holdfast_revert *revert,
-                           bool *is_found)
+/* Finds out whether the history has any key that `revert` selects.  Returns the exit status, and
+ * prints the error of a request. */
+static int look_for_keys(struct session *session, const struct holdfast_revert *revert,
+                         bool *is_found)
 {
     struct holdfast_history history = HOLDFAST_HISTORY_INIT;
     history.key = revert->key;
     history.prefix = revert->prefix;
     history.keys_only = true;
-    uint64_t newest = revert->undo != 0 ? revert->undo : UINT64_MAX;
-    const struct holdfast_past_change *change;
-    struct holdfast_result *page = NULL;
-    do {
+    history.limit = 1;
+    /* The history of a prefix searches the changes of all keys, so a list comes first. */
+    struct holdfast_range range = HOLDFAST_RANGE_INIT;
+    range.prefix = revert->prefix;
+    range.keys_only = true;
+    range.limit = 1;
+    struct holdfast_result *page = revert->key.size > 0
+                                       ? holdfast_history(session->db, &history, &session->call)
+                                       : holdfast_list(session->db, &range, &session->call);
+    for (bool more = revert->key.size == 0; page->error == HOLDFAST_OK && page->count == 0 && more;
+         more = page->more) {
         struct holdfast_result *previous = page;
-        history.cursor = previous != NULL ? previous->cursor : NULL;
+        history.cursor = previous->more ? previous->cursor : NULL;
         page = holdfast_history(session->db, &history, &session->call);
         holdfast_result_free(previous);
-        if (page->error != HOLDFAST_OK)
-            return client_fail(session, page);
-        change = newest_up_to(page, newest);
-    } while (change == NULL && page->more);
-    *is_found = change != NULL && change->kv.revision >= revert->undo;
+    }
+    if (page->error != HOLDFAST_OK)
+        return client_fail(session, page);
+    *is_found = page->count > 0;
     holdfast_result_free(page);
     return COMMAND_OK;
 }
 
-static int fail_unrelated(const struct holdfast_revert *revert)
-{
-    bool is_key = revert->key.size > 0;
-    if (revert->undo == 0)
-        return client_no_history(revert->key);
-    fflush(stdout);
-    print_failure("revision %" PRIu64
-                  " changed %s, so nothing was undone; check the revision and %s",
-                  revert->undo, is_key ? "no key of this name" : "no key with this prefix",
-                  is_key ? "the key; for a prefix, use --prefix" : "the prefix");
-    client_explain_quoted(is_key ? revert->key : revert->prefix);
-    return COMMAND_FAILED;
-}
-
 /* Ends a revert whose preview found nothing to change, and returns the exit status.  The keys may
- * have their earlier values already.  But a key without a history was probably mistyped, or was
- * meant as a prefix.  So were the keys of an undo, if its revision changed none of them. */
+ * have their earlier values already.  But a key or a prefix without a history was probably
+ * mistyped.  The node itself refuses an undo of the wrong keys. */
 static int finish_unchanged(struct session *session, const struct holdfast_revert *revert,
                             const struct holdfast_result *preview)
 {
-    bool is_key = revert->key.size > 0, is_related = true;
-    bool may_be_mistyped = is_key || (revert->undo != 0 && !revert->all);
+    bool is_found = true;
     int status = COMMAND_OK;
-    if (may_be_mistyped && preview->reverted->skipped == 0)
-        status = look_for_change(session, revert, &is_related);
+    if (revert->undo == 0 && !revert->all && preview->reverted->skipped == 0)
+        status = look_for_keys(session, revert, &is_found);
     if (status != COMMAND_OK)
         return status;
     status = show_reverted(session, preview);
-    if (!is_related)
-        return fail_unrelated(revert);
-    return session->flags.dry_run && !is_key ? COMMAND_OK : status;
+    if (is_found)
+        return status;
+    if (revert->key.size > 0)
+        return client_no_history(revert->key);
+    fflush(stdout);
+    print_failure("the history has no key with this prefix; holdfast list --delimiter=/ shows the "
+                  "prefixes");
+    client_explain_quoted(revert->prefix);
+    return COMMAND_FAILED;
 }
 
 static int apply(struct session *session, const struct holdfast_revert *revert)
@@ -211,14 +198,12 @@ static int apply(struct session *session, const struct holdfast_revert *revert)
     return status;
 }
 
-/* Reports a preview that has failed, and frees it.  An undo needs a finalized upgrade, and a node
- * of 0.2.0 calls it a bad request.  Both get the plain revert that comes closest. */
+/* Reports a preview that has failed, and frees it.  An undo in cluster version 2 gets the plain
+ * revert that comes closest. */
 static int fail_preview(struct session *session, struct holdfast_bytes keys,
                         struct holdfast_result *preview)
 {
-    bool is_unsupported =
-        strcmp(preview->code, "not_finalized") == 0 || strcmp(preview->code, "bad_request") == 0;
-    if (session->flags.undo == 0 || !is_unsupported)
+    if (session->flags.undo == 0 || strcmp(preview->code, "not_finalized") != 0)
         return client_fail(session, preview);
     int status = client_fail_with(session, preview, "this cluster cannot undo one revision yet");
     fputs("to revert it together with all later changes of these keys: ", stderr);
@@ -274,6 +259,11 @@ int client_revert(struct session *session, int argc, char **argv)
     revert.dry_run = false;
     fflush(stdout);
     int status = client_confirm(session, preview, text);
+    /* A dry run ends with the status that the revert would have. */
+    if (status == COMMAND_OK && preview->reverted->skipped > 0) {
+        report_skipped(flags, preview->reverted);
+        status = COMMAND_FAILED;
+    }
     holdfast_result_free(preview);
     return status == COMMAND_CONTINUE ? apply(session, &revert) : status;
 }

@@ -332,7 +332,7 @@ class Revert(SharedCluster):
         for keys in f"--prefix={p}prod/", f"--prefix={p}", p + "prod/a":
             self.assertEqual((self.command(undo, keys, "--yes").returncode, self.contents()), (0, others), keys)
 
-    def test_an_undo_that_cannot_check_its_keys_fails(self):
+    def test_a_revert_that_cannot_check_its_keys_fails(self):
         def answer(request):
             if request.path.startswith("/revert"):
                 request.rfile.read(int(request.headers["Content-Length"]))
@@ -341,9 +341,9 @@ class Revert(SharedCluster):
                 request.wfile.write(preview)
 
         revision = self.db.put("elsewhere", "bad")
-        preview = self.post(undo=revision, dry_run=True).body
+        preview = self.post(to=revision, dry_run=True).body
         with serving(0, answer) as port:
-            ran = run("revert", f"--undo={revision}", "--prefix=p", f"--endpoints=127.0.0.1:{port}", "--timeout=1s")
+            ran = run("revert", f"--to={revision}", "--prefix=p", f"--endpoints=127.0.0.1:{port}", "--timeout=1s")
         self.assertEqual((ran.returncode, ran.stdout), (3, ""))
 
     def test_delete_prints_an_undo_that_works_when_pasted(self):
