@@ -643,10 +643,7 @@ void call_explain_no_space(const struct call *call, struct problem *problem)
 {
     const struct node_status *status = &call->node_status;
     if (exceeds_quota(&call->op))
-        problem_set(problem, ERR_NO_SPACE,
-                    "delete keys, or raise --quota on all nodes; reads and deletes still work; "
-                    "to see what takes the space: holdfast usage",
-                    "the data would exceed its quota of %" PRIu64 " bytes", status->quota);
+        quota_explain_cluster(call->op.write.result, status->quota, problem);
     else if ((call->is_read && !call->is_write) || failed_for_own_space(call))
         problem_set(problem, ERR_NO_SPACE, "ask another node, or read with ?consistency=stale",
                     "no space left: this node cannot store the newest data");

@@ -129,21 +129,29 @@ static bool is_first_exceeded(const struct quota *quota, const struct quota *fir
             slice_compare(blob_slice(quota->prefix), blob_slice(first->prefix)) < 0);
 }
 
-static enum err refuse(const struct quota *quota, enum allowance allowance,
-                       struct command_result *result)
+static uint64_t reported_need(const struct statemachine *sm, int64_t change)
+{
+    return version_rules(statemachine_version(sm))->quotas_report_need ? (uint64_t)change : 0;
+}
+
+static enum err refuse(const struct statemachine *sm, const struct quota *quota,
+                       enum allowance allowance, struct command_result *result)
 {
     result->failed_quota = describe(quota);
     result->has_too_many_keys = !exceeds_bytes(quota, allowance);
+    result->failed_quota.needed =
+        reported_need(sm, result->has_too_many_keys ? quota->change.keys : quota->change.bytes);
     return ERR_QUOTA_EXCEEDED;
 }
 
 static enum err check_cluster(const struct statemachine *sm, uint64_t before, int64_t change,
-                              enum allowance allowance)
+                              enum allowance allowance, struct command_result *result)
 {
-    return exceeds(sm->quota, (int64_t)before, change, (int64_t)sm->quota_lowest,
-                   allowances[allowance].cluster_bytes)
-               ? ERR_NO_SPACE
-               : OK;
+    if (!exceeds(sm->quota, (int64_t)before, change, (int64_t)sm->quota_lowest,
+                 allowances[allowance].cluster_bytes))
+        return OK;
+    result->failed_quota.needed = reported_need(sm, change);
+    return ERR_NO_SPACE;
 }
 
 enum err quotas_check(const struct statemachine *sm, int64_t planned_bytes,
@@ -154,9 +162,10 @@ enum err quotas_check(const struct statemachine *sm, int64_t planned_bytes,
         if (is_first_exceeded(q, first, allowance))
             first = q;
     if (first != NULL)
-        return refuse(first, allowance, result);
+        return refuse(sm, first, allowance, result);
     int64_t written_bytes = (int64_t)sm->mvcc.data_bytes - (int64_t)sm->applied_data_bytes;
-    return check_cluster(sm, sm->applied_data_bytes, written_bytes + planned_bytes, allowance);
+    return check_cluster(sm, sm->applied_data_bytes, written_bytes + planned_bytes, allowance,
+                         result);
 }
 
 void quotas_applied(struct statemachine *sm)
@@ -211,8 +220,9 @@ enum err quotas_check_preview(const struct statemachine *sm, const struct quota_
         if (is_first_exceeded(&planned, first.prefix != NULL ? &first : NULL, ALLOWANCE_NONE))
             first = planned;
     }
-    return first.prefix != NULL ? refuse(&first, ALLOWANCE_NONE, result)
-                                : check_cluster(sm, data_bytes, planned_bytes, ALLOWANCE_NONE);
+    return first.prefix != NULL
+               ? refuse(sm, &first, ALLOWANCE_NONE, result)
+               : check_cluster(sm, data_bytes, planned_bytes, ALLOWANCE_NONE, result);
 }
 
 void quotas_clear_preview(struct quota_preview *preview)

@@ -59,6 +59,7 @@ struct version_rules {
     bool roles_have_limits; /* If false, no COMMAND_SET_ROLE may have a rate. */
     /* If false, only the identity that has sent an idempotency key can repeat its write. */
     bool teams_share_idempotency_keys;
+    bool quotas_report_need; /* If true, a quota's refusal says how much the write would add. */
 };
 
 /* Returns the rules of the cluster version `version`, which must be at least CLUSTER_VERSION_FIRST.

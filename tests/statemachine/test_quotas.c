@@ -77,6 +77,7 @@ TEST(a_quota_is_exact_and_its_error_describes_it)
     ck_assert_int_eq(result_decode(blob_slice(encoded), results, &decoded), OK);
     ck_assert(slice_equal(decoded.failed_quota.prefix, slice_text("a/")));
     ck_assert(decoded.failed_quota.bytes == ONE && decoded.failed_quota.max_bytes == 2 * ONE);
+    ck_assert_uint_eq(decoded.failed_quota.needed, ONE + 1);
     ck_assert(decoded.failed_quota.keys == 1 && !decoded.has_too_many_keys);
     blob_unref(encoded);
     expect(put("a/2", "1"), OK);

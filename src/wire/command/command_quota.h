@@ -17,6 +17,9 @@ struct quota_info {
     /* True until the keys that existed before the quota have all been counted.  `bytes` and `keys`
      * are lower bounds until then. */
     bool is_counting;
+    /* In a refusal by this or by the cluster's quota, the bytes or keys that the write would add.
+     * Otherwise 0, as it always is before cluster version 4. */
+    uint64_t needed;
 };
 
 static inline bool quota_prefix_valid(struct slice prefix)

@@ -260,8 +260,15 @@ static bool result_err_valid(enum err err)
            err == ERR_NO_QUOTA || names_quota(err);
 }
 
+static bool is_refused_by_quota(enum err err)
+{
+    return err == ERR_QUOTA_EXCEEDED || err == ERR_NO_SPACE;
+}
+
 static uint64_t failure_detail(const struct command_result *result)
 {
+    if (is_refused_by_quota(result->err))
+        return result->failed_quota.needed;
     if (result->err == ERR_CONDITION_FAILED)
         return result->failed_revision;
     return result->err == ERR_OUT_OF_RANGE ? result->failed_left_ms : 0;
@@ -331,8 +338,11 @@ enum err result_decode(struct slice bytes, struct kv_result *results, struct com
         return read_op_results(&reader, n_or_failed_op, results) ? OK : ERR_CORRUPT;
     }
     out->failed_op = n_or_failed_op;
-    *(out->err == ERR_OUT_OF_RANGE ? &out->failed_left_ms : &out->failed_revision) =
-        read_u64(&reader);
+    uint64_t detail = read_u64(&reader);
+    if (is_refused_by_quota(out->err))
+        out->failed_quota.needed = detail;
+    else
+        *(out->err == ERR_OUT_OF_RANGE ? &out->failed_left_ms : &out->failed_revision) = detail;
     if (names_quota(out->err) && !read_failed_quota(&reader, out))
         return ERR_CORRUPT;
     if (!reader_ended(&reader) || out->failed_op >= PROGRAM_OPS_MAX)

@@ -90,7 +90,8 @@ static const struct version versions[CLUSTER_VERSION_NEWEST + 1] = {
                    .quotas_judge_net_effect = true,
                    .budgets_have_teams = true,
                    .roles_have_limits = true,
-                   .teams_share_idempotency_keys = true },
+                   .teams_share_idempotency_keys = true,
+                   .quotas_report_need = true },
     },
 };
 

@@ -49,6 +49,12 @@ class Evicted(unittest.TestCase):
                     self.assertTrue(response.json()["error"]["retryable"])
                 wait_for("the others have ended", lambda: ask(node, "GET", "/stats").json()["connections"]["open"] <= 1)
 
+    def test_the_clusters_quota_says_how_much_a_write_needs(self):
+        node = self.start("--quota=1MiB")
+        node.put("large", b"")
+        node.put("other", bytes(600_000))
+        self.assertIn("needs room for 600000 more bytes", node.put("large", bytes(600_000)).json()["error"]["message"])
+
 
 if __name__ == "__main__":
     main()

@@ -122,6 +122,17 @@ class Quotas(SharedCluster):
         expect_status(self.put("other", "other/a"), 200)
         self.assertEqual(self.node.status()["alarms"], [])
 
+    def test_the_error_says_how_much_the_write_needs(self):
+        self.fill()
+        sets = [{"type": "set", "key": f"team/{i}", "value": ""} for i in range(3)]
+        swap = {"operations": [*sets, {"type": "delete", "key": "team/a"}]}
+        self.assertIn("needs room for 2 more keys", self.ask("team", "POST", "/batch", swap).json()["error"]["message"])
+        self.limit("team/", max_bytes=200)
+        for size in 100, 10_000:
+            message = self.put("team", "team/a", "x" * size).json()["error"]["message"]
+            self.assertIn(f"needs room for {size} more bytes", message)
+        self.assertNotIn("needs", self.put("sender", "team/a", "x" * 100).json()["error"]["message"])
+
     def test_a_revert_is_refused_like_any_write(self):
         revision = self.put("team", "team/old").json()["revision"]
         self.ask("team", "DELETE", "/kv/team/old")
@@ -185,8 +196,13 @@ class Quotas(SharedCluster):
         put = {"key": b"team/part/c"}
         with contextlib.closing(Channel(("127.0.0.1", self.node.http_port))) as channel:
             for who, method, message, text in (
-                ("team", PUT, put, "2 of 2 keys; delete keys"),
-                ("team", TXN, {"success": [{"request_put": put}]}, "2 of 2 keys; delete keys"),
+                ("team", PUT, put, "2 of 2 keys; it needs room for 1 more key; delete keys"),
+                (
+                    "team",
+                    TXN,
+                    {"success": [{"request_put": put}]},
+                    "2 of 2 keys; it needs room for 1 more key; delete keys",
+                ),
                 ("part", PUT, put, "the quota of its prefix; delete keys"),
             ):
                 stream = channel.open(method, token=self.tokens[who])
@@ -210,7 +226,7 @@ class Quotas(SharedCluster):
         self.assertEqual((raised.exception.code, type(raised.exception)), ("quota_exceeded", holdfast.Error))
         ran = self.command("team", "put", "team/c", "x")
         self.assertEqual(ran.returncode, 1)
-        self.assertIn("2 of 2 keys; delete keys", ran.stderr)
+        self.assertIn("2 of 2 keys; it needs room for 1 more key; delete keys", ran.stderr)
         self.assertEqual(refusals() - before, 2)
         if shutil.which("node"):
             script = f"""import {{ Client }} from "{TOP}/clients/javascript/src/node.js";
