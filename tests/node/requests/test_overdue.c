@@ -405,6 +405,30 @@ TEST(an_overdue_key_elsewhere_does_not_hold_back_a_write_with_a_range)
     cluster_free(cluster);
 }
 
+TEST(a_write_that_waits_for_its_own_range_holds_back_no_other)
+{
+    struct kv_op keys[BATCH];
+    start(1);
+    for (int batch = 0; batch < 24; batch++) {
+        for (int i = 0; i < BATCH; i++)
+            keys[i] = append_to("others/", TTL_MS);
+        write_now(keys, BATCH);
+    }
+    restart_after(2 * TTL_MS, NODES, NODES);
+    const struct kv_op ops[] = { { KV_GET, SCOPE_PREFIX, slice_text("others/"),
+                                   .deferrable = true },
+                                 { KV_SET, .key = slice_text("x") } };
+    struct op waiting = write_of(ops, 2), op = request_of(RANGE_IN_WRITE, 0);
+    submit(0, &waiting);
+    submit(0, &op);
+    ck_assert_int_eq(await(&op), OK);
+    ck_assert_int_eq(await(&waiting), OK);
+    ck_assert_uint_lt(op.write.result->revision, waiting.write.result->revision);
+    op_clear(&op);
+    op_clear(&waiting);
+    cluster_free(cluster);
+}
+
 /* The reads share the processor, so the key is deleted before they reach it.  No entry follows. */
 TEST(a_long_read_ends_although_its_overdue_key_is_deleted_meanwhile)
 {

@@ -214,26 +214,30 @@ static void admit_as_space_allows(struct node *node)
     }
 }
 
-/* Admits each write whose ranges have no key left that was overdue when its search began. */
+/* Admits each write whose ranges have no key left that was overdue when its search began.
+ * The writes take turns, so one that waits for its own keys holds up no other. */
 static void admit_as_keys_expire(struct node *node)
 {
     struct op_list *waiting = &node->writes->queues[OVERDUE];
     if (TAILQ_EMPTY(waiting) || statemachine_applied_term(node->sm) != node->term ||
         statemachine_is_applying(node->sm))
         return;
-    while (!TAILQ_EMPTY(waiting) && node_spend(node, WORK_ADMISSION)) {
-        struct op *op = TAILQ_FIRST(waiting);
+    const struct op *last = TAILQ_LAST(waiting, op_list);
+    for (bool is_last = false;
+         !TAILQ_EMPTY(waiting) && node_spend(node, WORK_ADMISSION) && !is_last;) {
+        struct op *op = op_list_pop(waiting);
+        is_last = op == last;
         if (op->read.lease_clock_ms == 0)
             op->read.lease_clock_ms = lease_clock_at(node, node_now(node));
         enum err err =
             statemachine_refuse_overdue_in_txn(node->sm, op->read.lease_clock_ms, &op->read.due,
                                                blob_slice(op->write.command), &node->work);
-        if (err == ERR_OVERDUE)
-            return;
-        if (err != OK)
-            pending_write_done(node, op_list_pop(waiting), err, OUTCOME_NOT_APPLIED);
+        if (err != OK && err != ERR_OVERDUE)
+            pending_write_done(node, op, err, OUTCOME_NOT_APPLIED);
         else if (op->read.due.has_ended)
-            admit(node, op_list_pop(waiting), false);
+            admit(node, op, false);
+        else
+            TAILQ_INSERT_TAIL(waiting, op, link);
     }
 }
 
