@@ -17,6 +17,7 @@
 #include <base/config/when.h>
 #include <base/encoding/json.h>
 #include <base/err.h>
+#include <base/limits.h>
 #include <base/slice.h>
 #include <http/http.h>
 #include <node/op.h>
@@ -131,6 +132,10 @@ static void on_searched(struct call *call)
         reply_reverted(call, &(struct kv_result){ .reverted_to = op->as_of });
     else if (!has_change && page->more && page->before.revision >= undone)
         search_undone(call, page->before);
+    else if (op->scope == SCOPE_RANGE)
+        call_reject(call, ERR_KEY_NOT_FOUND, "check the revision and the range",
+                    "revision %" PRIu64 " changed no key in this range, so nothing was undone",
+                    undone);
     else
         call_reject(call, ERR_KEY_NOT_FOUND,
                     op->scope == SCOPE_KEY ? "check the revision and the key, or give a prefix"
@@ -261,20 +266,51 @@ static void on_target_resolved(struct call *call)
 
 /* ---- The request */
 
-enum { KEY, KEY_B64, PREFIX, PREFIX_B64, TO, UNDO, DRY_RUN, IF_UNCHANGED_SINCE, MEMBERS };
+enum {
+    KEY,
+    KEY_B64,
+    PREFIX,
+    PREFIX_B64,
+    START,
+    START_B64,
+    END,
+    END_B64,
+    TO,
+    UNDO,
+    DRY_RUN,
+    IF_UNCHANGED_SINCE,
+    MEMBERS
+};
+
+/* A permission may be for a range, and its holder can name those keys in no other way. */
+static bool read_end(const struct json_value *values, struct kv_op *op, struct problem *problem)
+{
+    const struct json_value *end = &values[values[END].present ? END : END_B64];
+    if (op->scope != SCOPE_RANGE || !values[UNDO].present ||
+        (values[END].present && values[END_B64].present))
+        return problem_invalid(problem, "a range needs \"undo\", one start and at most one end");
+    if (end->present && slice_compare(end->text, op->key) <= 0)
+        return problem_invalid(problem, "member \"end\" must sort after \"start\"");
+    if (end->present)
+        op->end = end->text;
+    return problem_check_size(problem, "", "end", op->end.size, KEY_SIZE_MAX + 1);
+}
 
 static bool read_scope(const struct call *call, const struct json_value *values, struct kv_op *op,
                        struct problem *problem)
 {
     int given = 0;
     op->scope = SCOPE_PREFIX;
-    for (int i = KEY; i <= PREFIX_B64; i++) {
+    for (int i = KEY; i <= START_B64; i++) {
         if (!values[i].present)
             continue;
         given++;
         op->key = values[i].text;
-        op->scope = i < PREFIX ? SCOPE_KEY : SCOPE_PREFIX;
+        op->scope = i < PREFIX ? SCOPE_KEY : i < START ? SCOPE_PREFIX : SCOPE_RANGE;
     }
+    if ((op->scope == SCOPE_RANGE || values[END].present || values[END_B64].present) &&
+        !read_end(values, op, problem))
+        return false;
     if (given == 0 && values[UNDO].present)
         return true;
     if (given != 1)
@@ -305,6 +341,8 @@ static bool read_revert(const struct call *call, struct reverting *out, struct p
     static const struct json_member_spec specs[MEMBERS] = {
         { "key", JSON_STRING },    { "key_b64", JSON_BASE64 },
         { "prefix", JSON_STRING }, { "prefix_b64", JSON_BASE64 },
+        { "start", JSON_STRING },  { "start_b64", JSON_BASE64 },
+        { "end", JSON_STRING },    { "end_b64", JSON_BASE64 },
         { "to", JSON_ANY },        { "undo", JSON_COUNT },
         { "dry_run", JSON_BOOL },  { "if_unchanged_since", JSON_COUNT },
     };
