@@ -280,6 +280,8 @@ class Audit(SharedCluster):
         self.expect(key="undone")
         expect_status(self.send(ROOT, "POST", "/revert", {"key": "undone", "undo": revision}), 200)
         self.expect(key="undone", undo=revision)
+        expect_status(self.send(ROOT, "POST", "/revert", {"start": "u", "end": "v", "undo": revision}), 200)
+        self.expect(start="u", end="v", undo=revision)
 
     def test_a_refused_transaction_names_its_reads_and_the_missing_permission(self):
         gets = [{"type": "get", "key": f"own/{i}"} for i in range(8)]

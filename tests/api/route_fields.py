@@ -189,6 +189,7 @@ FIELDS = {
     "at": WHEN,
     "compact.to": WHEN,
     "revert.to": WHEN,
+    "revert.end": text(MAX["KEY_SIZE_MAX"] + 1),
     "undo": choice([2, 2**53 - 1], ["", -1, 0, 1, 2**53]),
     "if_unchanged_since": choice([1, 2**53 - 1], ["", -1, 0, 2**53]),
     "depth": choice([1, MAX["KEY_SIZE_MAX"]], ["", 0, MAX["KEY_SIZE_MAX"] + 1]),

@@ -134,6 +134,8 @@ REST = {
         lambda f: body(prefix="reverted", to="now", dry_run=True, if_unchanged_since=f.revision()),
         lambda f: body(prefix_b64="reverted", to="now"),
         lambda f: for_all_keys(body(prefix="k", undo=f.revision())),
+        lambda f: body(start="0", end="~", undo=f.revision(), dry_run=True),
+        lambda f: body(start_b64="0", end_b64="~", undo=f.revision(), dry_run=True),
     ],
     "compact": [lambda f: body(to="now", dry_run=True)],
     # takes over an import, but there is none

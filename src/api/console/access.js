@@ -51,3 +51,4 @@ export function may(access, range) {
 
 // Conditional writes and reverts need both.
 export const mayChange = range => may("read", range) && may("write", range);
+export const changeableParts = within => allowedParts("read", within).flatMap(part => allowedParts("write", part));

@@ -1,5 +1,5 @@
 // The keys that were deleted under a prefix, grouped by the revision that deleted them.
-import { allowedParts, mayChange } from "./access.js";
+import { allowedParts, changeableParts, mayChange } from "./access.js";
 import { live } from "./api.js";
 import { display, folderOf, keyRange, member, prefixRange } from "./bytes.js";
 import { $, address, badge, button, counted, empty, failureNote, h, icon, number, render, time } from "./dom.js";
@@ -28,21 +28,12 @@ function deletions(changes) {
   return [...groups.values()];
 }
 
-// What Undo covers: the open folder, or else as little as has all the sorted `keys`.  Undefined if
-// the token may change neither.
-function scopeOf(keys, { prefix, isSearch }) {
-  const [first, last] = [keys[0].key, keys.at(-1).key];
-  let shared = 0;
-  while (shared < first.length && first[shared] === last[shared]) shared++;
-  return [!isSearch && { prefix }, first === last ? { key: first } : { prefix: first.slice(0, shared) }].find(
-    scope => scope && mayChange(scope.key ? keyRange(scope.key) : prefixRange(scope.prefix)),
-  );
-}
-
 // `isCut`: the search ended in this revision, which may have deleted more.
 function group({ revision, time: when, by, keys }, view, isCut) {
   keys.sort((a, b) => (a.key < b.key ? -1 : 1));
-  const scope = (isCut || keys.some(({ loss }) => !loss)) && scopeOf(keys, view),
+  const mayUndo = isCut
+      ? changeableParts(prefixRange(view.prefix)).length > 0
+      : keys.some(({ key, loss }) => !loss && mayChange(keyRange(key))),
     folder = folderOf(view.prefix);
   const entry = ({ key, loss }) =>
     h(
@@ -69,7 +60,7 @@ function group({ revision, time: when, by, keys }, view, isCut) {
         h("span.faint", {}, `in revision ${revision}, `, time(when)),
         author(by),
       ),
-      scope && button(".revert", "Undo …", () => undo(revision, scope), `revision ${revision}`),
+      mayUndo && button(".revert", "Undo …", () => undo(revision, folder), `revision ${revision}`),
     ),
     h(
       "ul.deletion",
@@ -86,7 +77,7 @@ export function showDeleted({ prefix: typed, find }, signal, isSelected) {
     prefix = match ? literalStart(typed) : typed,
     isSearch = find || Boolean(match);
   const addressOf = key => address("deleted", { prefix: typed || null, find, key });
-  const view = { prefix, isSearch, isSelected, addressOf },
+  const view = { prefix, isSelected, addressOf },
     isWanted = isSearch ? searchTest(typed) : () => true;
   // The node finds the text as it was typed, and so reaches further back.  Other spellings need all changes.
   const exact = allowedParts("read", prefixRange(prefix)),
@@ -109,13 +100,9 @@ export function showDeleted({ prefix: typed, find }, signal, isSelected) {
       queries.length === 0
         ? empty("lock", "No access", "Your token may not read keys here.")
         : shown.length === 0
-          ? empty(
-              "history",
-              "No deleted keys",
-              unfinished.length > 0
-                ? "There are none in the newest part of the history."
-                : "Deleted keys appear here until the history is compacted.",
-            )
+          ? unfinished.length > 0
+            ? empty("history", "Only the newest changes were searched", "Older ones may have deleted keys.")
+            : empty("history", "No deleted keys", "Deleted keys appear here until the history is compacted.")
           : shown.map(one => group(one, view, isCut(one))),
     );
     render($("count"), "newest first");

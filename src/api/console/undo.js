@@ -1,8 +1,8 @@
 // Deletes many keys, and undoes one revision.  Each shows first what it would do.
-// A scope is { key }, { prefix }, or {} for all keys.
-import { get, send } from "./api.js";
-import { display, keyRange, member } from "./bytes.js";
-import { ask, counted, h, number, toast } from "./dom.js";
+import { changeableParts, mayChange } from "./access.js";
+import { absent, get, send } from "./api.js";
+import { display, keyRange, member, prefixRange } from "./bytes.js";
+import { ask, counted, explain, h, number, toast } from "./dom.js";
 import { LOCK_WARNING, lockOf } from "./leases.js";
 import { writeOnce } from "./write.js";
 
@@ -77,32 +77,97 @@ function explainUpgrade(failure) {
   );
 }
 
-export async function undo(revision, { key, prefix }) {
-  const scope = key ? { key_b64: btoa(key) } : prefix ? { prefix_b64: btoa(prefix) } : {};
-  const request = (members, options) =>
-    send("POST", "revert", { timeout }, { ...options, body: JSON.stringify({ undo: revision, ...scope, ...members }) });
-  const plan = await request({ dry_run: true }).catch(explainUpgrade);
-  if (plan.put + plan.deleted === 0)
+const isRange = (a, b) => a.start === b.start && a.end === b.end;
+
+// How a request names a range, and how the user reads it.
+function scopeOf(range) {
+  const { start, end } = range;
+  if (isRange(range, prefixRange(""))) return { members: {} };
+  if (isRange(range, prefixRange(start)))
+    return { members: { prefix_b64: btoa(start) }, text: ["under ", mono(start)] };
+  if (isRange(range, keyRange(start))) return { members: { key_b64: btoa(start) }, text: ["in ", mono(start)] };
+  return {
+    members: { start_b64: btoa(start || "\0"), end_b64: end === null ? undefined : btoa(end) },
+    text: [start && ["from ", mono(start), " "], end === null ? "on" : ["up to ", mono(end)]],
+  };
+}
+
+const revert = (revision, { members }, more, options) =>
+  send("POST", "revert", { timeout }, { ...options, body: JSON.stringify({ undo: revision, ...members, ...more }) });
+
+const changed = ({ put, deleted }) => put + deleted;
+
+const total = results =>
+  results.reduce(
+    (sum, { put, deleted, skipped, keys }) => ({
+      put: sum.put + put,
+      deleted: sum.deleted + deleted,
+      skipped: sum.skipped + skipped,
+      keys: sum.keys.concat(keys),
+    }),
+    { put: 0, deleted: 0, skipped: 0, keys: [] },
+  );
+
+// The node refuses an undo that reaches beyond the token's permissions, so each permitted range
+// needs a request of its own.  Leaves out the ranges in which there is nothing to undo or to report.
+async function previewParts(revision, prefix) {
+  const parts = [];
+  for (const scope of changeableParts(prefixRange(prefix)).map(scopeOf)) {
+    const plan = await revert(revision, scope, { dry_run: true }).catch(absent).catch(explainUpgrade);
+    if (plan && changed(plan) + plan.skipped > 0) parts.push({ scope, ...plan });
+  }
+  return parts;
+}
+
+const summaryOf = ({ put, deleted }) =>
+  `${counted(put, "key")} restored${deleted ? `, ${number(deleted)} deleted` : ""}`;
+
+async function apply(revision, parts) {
+  const results = [];
+  for (const { scope } of parts) {
+    const result = await writeOnce(options => revert(revision, scope, {}, options)).catch(failure => {
+      if (results.length === 0) throw failure;
+      throw new Error(
+        `The undo stopped after ${summaryOf(total(results))}. Repeat it for the rest.\n${explain(failure)}`,
+      );
+    });
+    if (!result) return;
+    results.push(result);
+  }
+  const done = total(results);
+  if (done.skipped > 0) await ask(summaryOf(done), skippedKeys(done, done.skipped === 1 ? "was" : "were"));
+  else toast(`${summaryOf(done)}.`);
+}
+
+// Undoes all of the revision that the token may change under `prefix`.  If the open `folder` has only a part
+// of that, the user may choose this part.
+export async function undo(revision, folder, prefix = "") {
+  const parts = await previewParts(revision, prefix),
+    plan = total(parts);
+  if (changed(plan) === 0)
     return ask(
       "Nothing can be restored",
       skippedKeys(plan, "would be") || "These keys already have their earlier values.",
     );
+  const inFolder = changed(folder === prefix ? plan : total(await previewParts(revision, folder)));
   const text = [
     h(
       "p",
       {},
       "This undoes what that revision changed",
-      key ? [" in ", mono(key)] : prefix ? [" under ", mono(prefix)] : null,
+      parts.map(({ scope }, i) => scope.text && [i > 0 ? " and " : " ", scope.text]),
       ". No other key is touched.",
+      !mayChange(prefixRange(prefix)) && " The revision may also have changed keys that your token cannot restore.",
     ),
     section(plan.put, "will be restored:", keysOf(plan, "put")),
     section(plan.deleted, "that it created will be deleted:", keysOf(plan, "delete")),
     skippedKeys(plan, "will be"),
   ];
-  if (!(await ask(`Undo revision ${revision}?`, text, { yes: "Undo", danger: plan.deleted > 0 }))) return;
-  const done = await writeOnce(options => request({}, options));
-  if (!done) return;
-  const summary = `${counted(done.put, "key")} restored${done.deleted ? `, ${number(done.deleted)} deleted` : ""}`;
-  if (done.skipped > 0) await ask(summary, skippedKeys(done, done.skipped === 1 ? "was" : "were"));
-  else toast(`${summary}.`);
+  const answer = await ask(`Undo revision ${revision}?`, text, {
+    yes: "Undo",
+    other: inFolder > 0 && inFolder < changed(plan) && "Only in this folder …",
+    danger: plan.deleted > 0,
+  });
+  if (answer === "other") await undo(revision, folder, folder);
+  else if (answer) await apply(revision, parts);
 }

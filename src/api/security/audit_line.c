@@ -245,7 +245,10 @@ static void write_operations(struct audit_line *line, const struct op *op,
 static void write_revert(struct audit_line *line, const struct op *op, const struct kv_op *revert)
 {
     const struct command_result *result = op->err == OK ? op_write_result(op) : NULL;
-    audit_bytes(line, revert->scope == SCOPE_KEY ? "key" : "prefix", revert->key);
+    if (revert->scope == SCOPE_RANGE)
+        write_range(line, revert->key, revert->end);
+    else
+        audit_bytes(line, revert->scope == SCOPE_KEY ? "key" : "prefix", revert->key);
     if (result != NULL && result->n > 0)
         json_u64(&line->json, revert->undo ? "undo" : "to",
                  result->results[0].reverted_to + (revert->undo ? 1 : 0));

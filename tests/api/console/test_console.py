@@ -304,7 +304,7 @@ class Keys(Page, SharedCluster):
         self.db.put("shop/later", "stays")
         self.review("deleted")
         browser.press(".revert")
-        self.confirm("under shop/features/", "2 keys will be restored")
+        self.confirm("2 keys will be restored", "shop/features/search")
         self.stored("shop/features/search", b'{"name": "features/search", "enabled": true}')
         self.stored("shop/later", b"stays")
 

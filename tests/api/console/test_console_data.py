@@ -464,6 +464,53 @@ class Access(Page):
         quota = ask(self.node, "GET", f"/quotas/{prefix}").json()
         return quota["max_bytes"], quota["max_keys"]
 
+    def test_an_uneven_folder_returns_whole_from_wherever_its_undo_is_pressed(self):
+        self.fill_keys([f"shop/catalog/brands/{i}" for i in range(2000)])
+        self.fill_keys([f"shop/catalog/items/i{i}" for i in range(6000)])
+        self.sign_in("keys", "shop", {"prefix": "shop/", "access": "write"})
+        for typed in "", "shop/catalog/", "*/catalog/items/":
+            revision = self.delete_prefix("shop/catalog/")
+            self.open("deleted")
+            self.see("#path", "All keys")
+            browser.type(f"/{typed}")
+            self.until(
+                "the search has begun",
+                lambda: browser.run("return location.hash"),
+                lambda at, typed=typed: ("find" in at) == bool(typed),
+            )
+            browser.press(f"#list [data-id='{revision}'] .revert")
+            self.confirm("under shop/.", "8,000 keys will be restored")
+            self.gone(f"#list [data-id='{revision}']")
+            self.see("#list", "Only the newest changes were searched")
+            self.assertEqual(self.count("shop/catalog/"), 8000)
+            browser.run("document.activeElement.blur()")
+
+    def test_an_undo_covers_all_that_the_token_may_change_or_on_request_the_open_folder(self):
+        own = ["corp/a/1", "corp/a/deep/1", "corp/a/deep/2", "corp/c/1", "corp/key"]
+        self.fill_keys([*own, "corp/b/1", "corp/d/1", "corp/key2"])
+        revision = self.delete_prefix("corp/")
+        writes = [{"prefix": "corp/a/"}, {"prefix": "corp/c/"}, {"key": "corp/key"}, {"prefix": "unaffected/"}]
+        permissions = [{**keys, "access": "write"} for keys in writes] + [{"prefix": "corp/b/", "access": "read"}]
+        self.sign_in("deleted?prefix=corp/a/deep/", "corp", *permissions)
+        browser.press(".revert")
+        self.see("#question", "5 keys will be restored", "under corp/a/ and under corp/c/ and in corp/key.")
+        self.review("undo-parts")
+        browser.press("#question-other")
+        self.confirm("under corp/a/deep/.", "2 keys will be restored")
+        self.see("#toast", "2 keys restored")
+        self.open("deleted")
+        browser.press(f"#list [data-id='{revision}'] .revert")
+        self.see("#question", "3 keys will be restored")
+        self.gone("#question-other")
+        browser.run(REFUSE % "options.body?.includes('key_b64')", {"code": "overloaded", "message": "busy"}, 429)
+        self.confirm()
+        self.see("#question", "stopped after 2 keys restored", "Busy")
+        browser.command("POST", "refresh")
+        browser.press(f"#list [data-id='{revision}'] .revert")
+        self.confirm("1 key will be restored")
+        self.see("#toast", "1 key restored")
+        self.assertEqual([item.key for item in self.db.list("corp/")], own)
+
     def test_deleting_a_folder_names_its_locks_and_what_cannot_return(self):
         self.fill_keys([f"work/a/{i}" for i in range(1500)])
         self.db.put("work/session", "1", ttl=3600)
@@ -600,7 +647,7 @@ class Access(Page):
         self.see_all(".revert", ["Undo …"])
         self.see_all("#list .author bdi", ["root", "root"])
         browser.press(".revert")
-        self.confirm("under m/", "2 keys will be restored")
+        self.confirm("from m up to p", "2 keys will be restored")
         self.listed("x")
         self.open("keys?key=m/1")
         self.see_all("#history .author bdi", ["ranges", "root", "root"])

@@ -224,6 +224,23 @@ class Revert(SharedCluster):
         self.assertEqual(counts(self.db.revert(prefix=self.prefix + "b/", undo=mistake)), (0, 1, 0))
         self.assertEqual(sorted(self.contents()), ["ab", "c"])
 
+    def test_a_range_narrows_an_undo(self):
+        p = self.prefix
+        mistake = self.db.batch(holdfast.op.put(p + name, "") for name in "abcde").revision
+        for wrong in (
+            {"undo": mistake, "start": ""},
+            {"undo": mistake, "end": p},
+            {"undo": mistake, "start": p, "end": p},
+            {"undo": mistake, "start": p, "prefix": p},
+            {"to": mistake - 1, "start": p},
+        ):
+            expect_status(self.post(**{"prefix": None, **wrong}), 400)
+        expect_status(self.post(prefix=None, start=p + "b", end=p + "d", undo=mistake), 200)
+        expect_status(self.post(prefix=None, start=p + "e", undo=mistake), 200)
+        self.assertEqual(sorted(self.contents()), ["a", "d"])
+        expect_status(self.post(prefix=None, start=p + "a0", end=p + "d", undo=mistake), 200)  # already undone
+        expect_status(self.post(prefix=None, start=p + "f", undo=mistake), 404)
+
     def test_an_undo_of_many_keys_succeeds_while_another_client_writes_among_them(self):
         for first in range(0, 8000, 1000):
             self.db.batch(holdfast.op.put(f"{self.prefix}{i}", "old") for i in range(first, first + 1000))
