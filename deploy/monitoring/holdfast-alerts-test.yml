@@ -19,7 +19,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: holdfast }
             exp_annotations:
-              summary: "One more failure may stop the cluster; holdfast doctor says which and why."
+              summary: "The cluster cannot afford another failure; holdfast doctor says which and why."
       - { eval_time: 1m, alertname: HoldfastFewerCopies, exp_alerts: [] }
       - eval_time: 2m
         alertname: HoldfastFewerCopies
@@ -37,9 +37,9 @@ tests:
       - eval_time: 1m45s
         alertname: HoldfastMemberSilent
         exp_alerts:
-          - exp_labels: { severity: warning, job: holdfast, instance: a, member: c }
+          - exp_labels: { severity: warning, job: holdfast, member: c }
             exp_annotations:
-              summary: "The leader does not hear member c: one redundant copy less."
+              summary: "Member c is silent: one redundant copy less."
       - { eval_time: 30s, alertname: HoldfastAlarm, exp_alerts: [] }
       - eval_time: 2m
         alertname: HoldfastAlarm
@@ -58,8 +58,8 @@ tests:
       - { series: 'holdfast_certificate_expiry_timestamp_seconds{instance="c"}', values: "9e6x9" }
       - { series: 'holdfast_member_degraded{instance="a",member="c",cause="clock"}', values: "1x9" }
       - { series: 'holdfast_member_degraded{instance="b",member="c",cause="clock"}', values: "1x9" }
-      - { series: 'holdfast_state_free_bytes{instance="a"}', values: "1000-10x40" }
-      - { series: 'holdfast_state_free_bytes{instance="b"}', values: "1000-1x40" }
+      - { series: 'holdfast_state_free_bytes{instance="a"}', values: "1e9-1e7x40" }
+      - { series: 'holdfast_state_free_bytes{instance="b"}', values: "1e9-1e6x40" }
     alert_rule_test:
       - eval_time: 1m
         alertname: HoldfastCertificateExpiring
@@ -75,7 +75,7 @@ tests:
         alertname: HoldfastDiskFilling
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
-            exp_annotations: { summary: "At this rate a has no space left in six hours." }
+            exp_annotations: { summary: "a has no space left, now or within six hours." }
   - interval: 1m
     input_series:
       - { series: 'holdfast_state_repairs_total{instance="a"}', values: "0x4 1x4" }
@@ -149,6 +149,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="HoldfastNoNodeServes",namespace="down"}', value: 1 }
           - { labels: '{alertname="HoldfastNoNodeServes",namespace="unready"}', value: 1 }
+          - { labels: '{alertname="HoldfastNoLeader",namespace="down"}', value: 1 }
           - { labels: '{alertname="HoldfastNoLeader",namespace="unready"}', value: 1 }
           - { labels: '{alertname="HoldfastCertificateExpired",instance="c"}', value: 1 }
       - eval_time: 15m # all targets are gone
@@ -166,3 +167,84 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: holdfast }
             exp_annotations: { summary: "A prefix has used 90 % of its quota: holdfast doctor names it." }
+
+  # No alert ends when the failure that it warns of has happened.
+  - interval: 1m
+    input_series: # each certificate expires, and its scrapes fail; b's is renewed, and c is no target any more
+      - { series: 'up{job="holdfast",instance="a"}', values: "1x9 0x60" }
+      - { series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast",instance="a"}', values: "600x9 stale" }
+      - { series: 'up{job="holdfast",instance="b"}', values: "1x9 0x9 1x50" }
+      - { series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast",instance="b"}', values: "600x9 stale _x9 9e6x50" }
+      - { series: 'up{job="holdfast",instance="c"}', values: "1x9 0x9 stale" }
+      - { series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast",instance="c"}', values: "600x9 stale" }
+    promql_expr_test:
+      - eval_time: 1h
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing",alertname=~"Holdfast(Certificate.*)"})
+        exp_samples:
+          - { labels: '{alertname="HoldfastCertificateExpiring",instance="a"}', value: 1 }
+          - { labels: '{alertname="HoldfastCertificateExpired",instance="a"}', value: 1 }
+  - interval: 1m
+    input_series: # the disks of a and b fill up, and b dies; c had its alarm only earlier; w is a witness
+      - { series: 'holdfast_state_free_bytes{job="holdfast",instance="a"}', values: "1e9-1e8x9 4096x120" }
+      - { series: 'up{job="holdfast",instance="b"}', values: "1x9 0x120" }
+      - { series: 'holdfast_space_low{job="holdfast",instance="b"}', values: "1x9 stale" }
+      - { series: 'holdfast_alarm{job="holdfast",instance="b",alarm="no_space"}', values: "1x9 stale" }
+      - { series: 'up{job="holdfast",instance="c"}', values: "1x9 0x120" }
+      - { series: 'holdfast_alarm{job="holdfast",instance="c",alarm="no_space"}', values: "1x5 0x3 stale" }
+      - { series: 'holdfast_state_free_bytes{job="holdfast",instance="w"}', values: "0x130" }
+      - { series: 'holdfast_is_witness{job="holdfast",instance="w"}', values: "1x130" }
+    promql_expr_test:
+      - eval_time: 2h
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing",alertname=~"Holdfast(DiskFilling|StorageFilling|Alarm)"})
+        exp_samples:
+          - { labels: '{alertname="HoldfastDiskFilling",instance="a"}', value: 1 }
+          - { labels: '{alertname="HoldfastStorageFilling",instance="b"}', value: 1 }
+          - { labels: '{alertname="HoldfastAlarm",instance="b"}', value: 1 }
+  - interval: 1m
+    input_series: # c is down, and then b too, so a no longer leads
+      - { series: 'holdfast_is_leader{job="holdfast",instance="a"}', values: "1x9 0x20" }
+      - { series: 'holdfast_voters_may_fail{job="holdfast",instance="a"}', values: "0x9 NaN NaN NaN NaN NaN" }
+      - { series: 'holdfast_members{job="holdfast",instance="a",kind="voter"}', values: "3x30" }
+      - { series: 'holdfast_member_silence_seconds{job="holdfast",instance="a",member="a"}', values: "0x30" }
+      - { series: 'holdfast_member_silence_seconds{job="holdfast",instance="a",member="c"}', values: "60+60x30" }
+    promql_expr_test:
+      - eval_time: 11m
+        expr: count by (alertname, member) (ALERTS{alertstate="firing",alertname=~"Holdfast(NoVoterMayFail|MemberSilent)"})
+        exp_samples:
+          - { labels: '{alertname="HoldfastNoVoterMayFail"}', value: 1 }
+          - { labels: '{alertname="HoldfastMemberSilent",member="c"}', value: 1 }
+  - interval: 1m
+    input_series: # only the leader's view of a member counts while there is one
+      - { series: 'holdfast_is_leader{job="holdfast",instance="a"}', values: "1x9" }
+      - { series: 'holdfast_voters_may_fail{job="holdfast",instance="a"}', values: "1x9" }
+      - { series: 'holdfast_members{job="holdfast",instance="a",kind="voter"}', values: "3x9" }
+      - { series: 'holdfast_member_silence_seconds{job="holdfast",instance="a",member="c"}', values: "0x9" }
+      - { series: 'holdfast_member_silence_seconds{job="holdfast",instance="b",member="c"}', values: "90x9" }
+    promql_expr_test:
+      - eval_time: 8m
+        expr: count by (alertname) (ALERTS{alertstate="firing",alertname=~"Holdfast(NoVoterMayFail|MemberSilent|NoLeader)"})
+        exp_samples: []
+  - interval: 1m
+    input_series: # a slow disk stalls, so that no write ends
+      - { series: 'holdfast_log_write_seconds_bucket{job="holdfast",instance="a",le="0.25"}', values: "0x30" }
+      - { series: 'holdfast_log_write_seconds_bucket{job="holdfast",instance="a",le="+Inf"}', values: "0+60x9 540x20" }
+      - { series: 'holdfast_alarm{job="holdfast",instance="a",alarm="disk_stalled"}', values: "0x9 1x20" }
+    promql_expr_test:
+      - eval_time: 9m
+        expr: count by (alertname) (ALERTS{alertstate="firing",alertname=~"Holdfast(SlowLog)"})
+        exp_samples:
+          - { labels: '{alertname="HoldfastSlowLog"}', value: 1 }
+      - eval_time: 16m
+        expr: count by (alertname) (ALERTS{alertstate="firing",alertname=~"Holdfast(SlowLog)"})
+        exp_samples:
+          - { labels: '{alertname="HoldfastSlowLog"}', value: 1 }
+  - interval: 1m
+    input_series: # the nodes restart
+      - { series: 'holdfast_state_repairs_total{job="holdfast",instance="a"}', values: "0x4 1x4 stale _x4 1x60" }
+      - { series: 'holdfast_backup_lag_seconds{job="holdfast",instance="a"}', values: "1+60x9 stale _x4 901+60x60" }
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count by (alertname) (ALERTS{alertstate="firing",alertname=~"Holdfast(StateRepaired|BackupLags)"})
+        exp_samples:
+          - { labels: '{alertname="HoldfastStateRepaired"}', value: 1 }
+          - { labels: '{alertname="HoldfastBackupLags"}', value: 1 }

@@ -218,6 +218,7 @@ class Rendering(unittest.TestCase):
             "leaderless": {"up": 1, "holdfast_ready": 1, "holdfast_is_leader": 0},
         }
         expected = [
+            ("down", "HoldfastNoLeader"),
             ("down", "HoldfastNoNodeServes"),
             ("gone", "HoldfastNoNodeServes"),
             ("leaderless", "HoldfastNoLeader"),

@@ -197,8 +197,11 @@ static void put_status(FILE *out, const struct api *api, const struct collected 
     put_gauge(out, "holdfast_has_leader", status->leader != 0, "1 if this node knows a leader.");
     put_gauge(out, "holdfast_ready", obstacles_allow_serving(&status->obstacles),
               "1 if this node can serve clients, as /readyz says.");
-    put_gauge(out, "holdfast_lag_entries", saturating_sub(status->leader_commit, status->applied),
-              "Entries that the leader has committed and this node has not applied.");
+    put_gauge(out, "holdfast_lag_entries",
+              status->leader != 0 ? saturating_sub(status->leader_commit, status->applied)
+                                  : UNKNOWN,
+              "Entries that the leader has committed and this node has not applied; NaN while it "
+              "knows no leader.");
     put_gauge(out, "holdfast_catching_up", status->catching_up,
               "1 until this node has applied the writes from before its start. Until then it "
               "serves only stale reads.");

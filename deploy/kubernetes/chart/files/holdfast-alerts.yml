@@ -1,12 +1,16 @@
 # Alerts for a Holdfast cluster.  The comment above each says what to do, and holdfast-metrics(7) is generated from it.
 # On Kubernetes, clusters of the same name differ in the label `namespace`.
+#
+# An alert must not end because things got worse.  So while a node cannot be scraped, as after its certificate has
+# expired, some rules use its last value, and others treat a missing value as a bad one.
 groups:
   - name: holdfast
     rules:
       # The cluster has no leader, so writes fail. Start the missing nodes, or repair the network, so that a majority of
       # the voters can reach each other. If half or more are lost for good, see docs/operations/lost-majority.md.
       - alert: HoldfastNoLeader
-        expr: max by (namespace, job) (holdfast_is_leader) == 0
+        expr: count by (namespace, job) (up{job="holdfast"} or holdfast_is_leader)
+          unless max by (namespace, job) (holdfast_is_leader) == 1
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -28,14 +32,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not answer."
-      # The leader has not heard from a member for 30 seconds, so the data has one copy fewer. Start that member, or
-      # replace it.
+      # The leader, or without one every node, has not heard from a member for 30 seconds, so the data has one copy
+      # fewer. Start that member, or replace it.
       - alert: HoldfastMemberSilent
-        expr: holdfast_member_silence_seconds > 30 and on (namespace, job, instance) holdfast_is_leader == 1
+        expr: (min by (namespace, job, member) (holdfast_member_silence_seconds and on (namespace, job, instance) holdfast_is_leader == 1)
+          or min by (namespace, job, member) (holdfast_member_silence_seconds)) > 30
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The leader does not hear member {{ $labels.member }}: one redundant copy less."
+          summary: "Member {{ $labels.member }} is silent: one redundant copy less."
       # The witness has stood in for a node with data for a minute. Bring that node back or replace it, and stop no
       # other until then; see docs/operations/two-machines.md.
       - alert: HoldfastFewerCopies
@@ -46,11 +51,11 @@ groups:
       # One more failure may stop the cluster, because voters are down, unhealthy or cut off from each other. `holdfast
       # doctor` says which must not fail.
       - alert: HoldfastNoVoterMayFail
-        expr: max by (namespace, job) (holdfast_voters_may_fail == 0 and on (namespace, job, instance) holdfast_members{kind="voter"} > 2)
+        expr: max by (namespace, job) (holdfast_members{kind="voter"}) > 2 unless on (namespace, job) holdfast_voters_may_fail > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "One more failure may stop the cluster; holdfast doctor says which and why."
+          summary: "The cluster cannot afford another failure; holdfast doctor says which and why."
       # A node has counted more than three changes of leader in 15 minutes. To find a slow disk, compare
       # `holdfast_log_write_seconds` across the nodes. If pauses or lost packets outlast --election-timeout, raise it.
       - alert: HoldfastFrequentElections
@@ -58,14 +63,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} saw the leader change {{ $value | humanize }} times in 15 minutes."
-      # Over 1% of a node's writes to its log take more than 100 ms, which can slow clients down. Another program is
-      # using the disk, or it is failing.
+      # Over 1% of a node's writes to its log take more than 100 ms, or they do not end, which can slow clients down.
+      # Another program is using the disk, or it is failing.
       - alert: HoldfastSlowLog
         expr: histogram_quantile(0.99, rate(holdfast_log_write_seconds_bucket[5m])) > 0.1
+          or max without (alarm) (holdfast_alarm{alarm="disk_stalled"}) == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The disk of {{ $labels.instance }} is slow: log writes take {{ $value | humanizeDuration }}."
+          summary: "The disk of {{ $labels.instance }} is slow, or has stalled."
       # A node is over 10,000 entries behind the leader. If it does not catch up, look at its disk and CPU.
       - alert: HoldfastLagging
         expr: holdfast_lag_entries > 10000
@@ -76,7 +82,7 @@ groups:
       # The data is close to the quota, or a node is short of space. Delete keys, free or enlarge the disk, or raise
       # --quota or --state-map-size. Without space, writes fail, but reads and deletes still work.
       - alert: HoldfastStorageFilling
-        expr: holdfast_space_low == 1
+        expr: (holdfast_space_low or last_over_time(holdfast_space_low[1d]) and on (namespace, job, instance) up{job="holdfast"} == 0) == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -88,14 +94,16 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A prefix has used {{ $value }} % of its quota: holdfast doctor names it."
-      # At the last hour's rate, a node runs out of space within six hours. If `holdfast_state_used_bytes` grows, delete
-      # keys or lower --history-size. Otherwise another program is filling the disk.
+      # At the last hour's rate, a node runs out of space within six hours, or it has less than 16 MiB left. If
+      # `holdfast_state_used_bytes` grows, delete keys or lower --history-size. Otherwise another program is filling the
+      # disk.
       - alert: HoldfastDiskFilling
         expr: predict_linear(holdfast_state_free_bytes[1h], 6 * 3600) < 0
+          or (holdfast_state_free_bytes < 16 * 2^20 unless holdfast_is_witness == 1)
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "At this rate {{ $labels.instance }} has no space left in six hours."
+          summary: "{{ $labels.instance }} has no space left, now or within six hours."
       # A member's disk, network or clock is much worse than the others'. Repair it, or replace the member; see
       # DEGRADED MEMBERS in holdfast-server(8).
       - alert: HoldfastMemberDegraded
@@ -106,13 +114,17 @@ groups:
       # A node's certificate expires within three weeks. Replace the file, for example with `holdfast cert issue`. No
       # restart is needed.
       - alert: HoldfastCertificateExpiring
-        expr: (holdfast_certificate_expiry_timestamp_seconds > 0) - time() < 21 * 86400
+        expr: ((holdfast_certificate_expiry_timestamp_seconds
+          or last_over_time(holdfast_certificate_expiry_timestamp_seconds[7d]) and on (namespace, job, instance) up{job="holdfast"} == 0)
+          > 0) - time() < 21 * 86400
         labels: { severity: warning }
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within three weeks."
       # A node's certificate has expired, so clients or other nodes refuse to connect. Replace its file.
       - alert: HoldfastCertificateExpired
-        expr: (holdfast_certificate_expiry_timestamp_seconds > 0) < time()
+        expr: ((holdfast_certificate_expiry_timestamp_seconds
+          or last_over_time(holdfast_certificate_expiry_timestamp_seconds[7d]) and on (namespace, job, instance) up{job="holdfast"} == 0)
+          > 0) < time()
         labels: { severity: critical }
         annotations:
           summary: "A certificate of {{ $labels.instance }} has expired: connections to it fail."
@@ -132,7 +144,7 @@ groups:
         annotations:
           summary: "No backup of the cluster was verified in the last two days."
       # The continuous backup is over a minute behind. Check that `holdfast backup --follow` runs and has disk space,
-      # and read its output. If you have switched it off, the alert ends after two days.
+      # and read its output. If you have switched it off for good, see docs/operations/backup.md.
       - alert: HoldfastBackupLags
         expr: min by (namespace, job) (holdfast_backup_lag_seconds > 0) > 60
         for: 1m
@@ -150,7 +162,8 @@ groups:
           summary: 'Limits refuse requests of {{ or $labels.identity "some clients" }}: run holdfast top.'
       # A node raises the alarm that the label names; see Alarms in holdfast-api(7).
       - alert: HoldfastAlarm
-        expr: holdfast_alarm{alarm!~"network_slow|clock_wrong"} == 1
+        expr: (holdfast_alarm{alarm!~"network_slow|clock_wrong"}
+          or last_over_time(holdfast_alarm{alarm!~"network_slow|clock_wrong"}[1d]) and on (namespace, job, instance) up{job="holdfast"} == 0) == 1
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} raises the alarm {{ $labels.alarm }}."
