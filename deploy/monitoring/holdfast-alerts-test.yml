@@ -129,9 +129,9 @@ tests:
         alertname: HoldfastClientThrottled
         exp_alerts:
           - exp_labels: { severity: warning, identity: search }
-            exp_annotations: { summary: "Limits refuse requests of search: run holdfast top." }
+            exp_annotations: { summary: "Requests of search are refused: run holdfast top." }
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "Limits refuse requests of some clients: run holdfast top." }
+            exp_annotations: { summary: "Requests of some clients are refused: run holdfast top." }
   - interval: 1m
     input_series: # a healthy cluster must not hide the others of the same name
       - { series: 'up{namespace="healthy",job="holdfast",instance="a"}', values: "1x5" }

@@ -151,15 +151,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The continuous backup is more than a minute behind the cluster."
-      # Limits refuse over 1% of a client's requests. `holdfast top` names the client and the limit. Slow the client
-      # down, or raise the limit.
+      # Over 1% of a client's requests are refused, by a limit or with 401 or 403. `holdfast top` names the client and
+      # the cause. Slow the client down, raise the limit, or correct its token or its role.
       - alert: HoldfastClientThrottled
         expr: sum by (namespace, job, identity) (rate(holdfast_client_refused_total[5m]))
           / sum by (namespace, job, identity) (rate(holdfast_client_requests_total[5m])) > 0.01
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'Limits refuse requests of {{ or $labels.identity "some clients" }}: run holdfast top.'
+          summary: 'Requests of {{ or $labels.identity "some clients" }} are refused: run holdfast top.'
       # A node raises the alarm that the label names; see Alarms in holdfast-api(7).
       - alert: HoldfastAlarm
         expr: (holdfast_alarm{alarm!~"network_slow|clock_wrong"}

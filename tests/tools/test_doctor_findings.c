@@ -894,7 +894,8 @@ TEST(no_client_is_named_on_an_idle_or_evenly_shared_node_or_if_it_is_alone)
 
 LOOP_TEST(at_most_five_refused_clients_are_named, 5, 7)
 {
-    char json[1024] = "{\"clients\":[{\"client\":\"fine\"}";
+    char json[1024] = "{\"clients\":[{\"client\":\"fine\"},"
+                      "{\"client\":\"denied\",\"refused\":2,\"limit\":\"permissions\"}";
     for (int i = 1; i <= _i; i++)
         snprintf(json + strlen(json), sizeof json - strlen(json),
                  ",{\"client\":\"c%d\",\"refused\":2,\"limit\":\"rate\"}%s", i,

@@ -53,6 +53,9 @@ static enum call_ending ending_of(const struct call *call, int status)
     /* A request that its client has cancelled ends with 429 too. */
     if (call->limit.text[0] != '\0' || (status == 429 && !call->hung_up))
         return ENDING_LIMITED;
+    /* The console and the doctor find out by trying what a node shows them. */
+    if (status == 401 || status == 403)
+        return is_monitoring(call->route) ? ENDING_FAILED : ENDING_DENIED;
     bool is_about_data = (status == 404 || status == 409 || status == 412) && call->route != NULL &&
                          (call->submitted || call->op.err != ERR_NOT_FINALIZED);
     return is_about_data || has_left_its_wait(call, status) ? ENDING_SERVED : ENDING_FAILED;

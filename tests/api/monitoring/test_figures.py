@@ -34,7 +34,7 @@ class Figures(NamedTuple):
 
 
 READ, WRITE, NEITHER, FAILED = Figures(reads=1), Figures(writes=1), Figures(), Figures(failed=1)
-OVER_QUOTA, FORBIDDEN = Figures(failed=1, refused_by="the quota of a prefix"), FAILED
+OVER_QUOTA, FORBIDDEN = (Figures(failed=1, refused_by=by) for by in ("the quota of a prefix", "permissions"))
 
 
 def rest(method: str, path: str, body: object = None) -> Send:
@@ -83,7 +83,7 @@ def table(lease: str) -> dict[str, tuple[Figures, *tuple[Send, ...]]]:
         "a quota": (OVER_QUOTA, *put("a/full/2"), *batch(type="set", key="a/full/2", value="1")),
         "a forbidden key": (FORBIDDEN, *put("b/k"), *get("b/k"), *batch(type="get", key="b/k")),
         "a forbidden watch": (
-            NEITHER,
+            Figures(refused_by="permissions"),
             rest("GET", "/watch?key=b/k"),
             *etcd("Watch", create_request={"key": b"b/k"}),
         ),
@@ -185,6 +185,14 @@ class OneVerdict(WithTeam):
         for by_rest in True, False:
             with self.subTest(by_rest=by_rest):
                 self.check(NEITHER, functools.partial(wait_and_leave, by_rest))
+
+    def test_a_wrong_credential_is_refused_for_its_address(self) -> None:
+        self.start(1)
+        wrong = *put("a/k"), *etcd("Authenticate", name=b"nobody", password=b"wrong")
+        for send in wrong:
+            send(self.node, "")
+        row = self.account("127.0.0.1")
+        self.assertEqual([row[each] for each in ("writes", "refused", "limit")], [0, len(wrong), "authentication"])
 
     def test_a_rate_limit_refuses_through_every_api(self) -> None:
         self.start(1)

@@ -28,7 +28,9 @@ static void check_refusals(struct report *report, const cJSON *answer)
     {
         const char *limit = tree_text_or_empty(client, "limit");
         uint64_t refused = tree_number(client, "refused", 0);
-        if (refused == 0 || is_others(client) || ++n > NAMED_MAX)
+        /* A 401 or a 403 shows that a protection works, and says nothing about the load. */
+        bool is_denied = strcmp(limit, "permissions") == 0 || strcmp(limit, "authentication") == 0;
+        if (refused == 0 || is_denied || is_others(client) || ++n > NAMED_MAX)
             continue;
         warning(report, "clients",
                 "let it use less, or raise the limit; to see its load: holdfast top",
