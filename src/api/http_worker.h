@@ -129,8 +129,6 @@ struct worker {
     struct kv_op *ops;
     struct route_counts counts[ROUTES_MAX + 1];
     struct class_counts classes[ROUTE_CLASSES];
-    struct histogram latency[ROUTE_CLASSES];
-    uint64_t failed[ROUTE_CLASSES];
     struct method_counts methods[METHODS_MAX];
     uint64_t errors[ERR_COUNT], rate_limited;
     /* How often this worker has encoded changes for watches.  Reusing an encoding does not count.

@@ -16,7 +16,6 @@
 #include <auth/auth.h>
 #include <base/blob.h>
 #include <base/encoding/text.h>
-#include <base/histogram.h>
 #include <base/limits.h>
 #include <base/os/memory_limit.h>
 #include <base/os/shortage.h>
@@ -58,30 +57,16 @@ static size_t row_of(const struct call *call)
     return (size_t)(call->route - api->routes);
 }
 
-/* GET /kv lists keys, but with ?key= it reads one.  That sets call->key. */
-static enum route_class class_of(const struct call *call)
-{
-    if (call->route == NULL)
-        return CLASS_OTHER;
-    bool reads_one_key = call->route->class == CLASS_LIST && call->key.size > 0;
-    return reads_one_key ? CLASS_READ : call->route->class;
-}
-
 static void record_metrics(struct call *call, int status, uint64_t took_us)
 {
     struct worker *worker = call->worker;
     const struct api *api = worker->api;
     size_t route = row_of(call);
-    enum route_class class = class_of(call);
     size_t slot = 0;
 
     while (slot < STATUS_SLOTS - 1 && reply_statuses[slot] != status)
         slot++;
     worker->counts[route].by_status[slot]++;
-    /* A missing key, a held lock and an unmet condition are answers about the data. */
-    if (status >= 400 && status != 404 && status != 409 && status != 412)
-        worker->failed[class]++;
-    histogram_add(&worker->latency[class], took_us);
     if (api->config.tracer != NULL)
         spans_end(call, status, took_us);
 }
