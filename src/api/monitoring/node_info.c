@@ -479,6 +479,7 @@ void info_version(struct call *call)
     json_u64(&out, "api", 1);
     json_text(&out, "etcdserver", ETCD_VERSION);
     json_text(&out, "etcdcluster", ETCD_CLUSTER_VERSION);
+    json_text(&out, "storage", ETCD_CLUSTER_VERSION);
     info_write_text_or_null(&out, "lmdb", call->worker->api->config.lmdb_version);
     json_text(&out, "libevent", event_get_version());
     call_reply_object(call, 200, &out);

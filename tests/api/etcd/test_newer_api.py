@@ -148,7 +148,7 @@ class OneNode(WithChannels, SharedCluster):
 
     def test_versions_and_the_newer_fields_are_reported(self):
         version, status = self.node.request("GET", "/version").json(), call(self.node, "Status")
-        self.assertEqual((version["etcdserver"], version["etcdcluster"]), ("3.7.1", "3.7.0"))
+        self.assertEqual([version[n] for n in ("etcdserver", "etcdcluster", "storage")], ["3.7.1", "3.7.0", "3.7.0"])
         self.assertEqual(
             [status[name] for name in ("version", "storageVersion", "dbSizeQuota", "downgradeInfo")],
             ["3.7.1", "3.7.0", str(1 << 30), {}],
