@@ -265,7 +265,7 @@ export class Caller {
     if (done) call.headers["Idempotency-Done"] = done;
     for (;;) {
       this.#throwIfStopped(call);
-      // The cluster stores idempotency keys per token, so with another token it would apply a write again.
+      // With another token the cluster may apply a write again, for example if that token has other roles.
       if (!mayBeDoubled(call)) call.token = call.request.token ?? this.#token.text;
       const node = this.nodes.current;
       const response = await this.#attempt(node, call).catch(error => this.#prepareRetry(node, call, error));

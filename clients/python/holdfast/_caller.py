@@ -227,7 +227,7 @@ class Caller:
         attempt_s, pause, maybe_applied = _first_attempt_s(request, timeout), _PAUSE_MIN_S, False
         refusals = 0
         while True:
-            # The cluster stores idempotency keys per token, so with another token it would apply a write again.
+            # With another token the cluster may apply a write again, for example if that token has other roles.
             if not (request.keyed and maybe_applied):
                 request.sent_token = request.token or self._token.text
             node = self.nodes.current
