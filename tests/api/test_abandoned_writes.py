@@ -152,11 +152,15 @@ class AbandonedWrites(unittest.TestCase):
             ("POST", "/leases", {"ttl": "1h"}),
             ("POST", "/revert", {"prefix": "k/", "to": "1m"}),
             ("POST", "/cluster/leader", {}),
+            ("POST", "/locks/free?ttl=1h"),
+            ("POST", "/locks/free?ttl=1h&wait=1m"),
         ):
             refusal = response_on(half_close(send(self.node, *request)))
             self.assertEqual((refusal.status, refusal.outcome()), (503, "not_applied"), request)
         for other in self.others:
             other.resume()
+        ask(self.node, *put("last"))
+        wait_for("no lease is left", lambda: not ask(self.node, "GET", "/leases").json()["leases"])
 
 
 class WithThreadsAndTls(AbandonedWrites):

@@ -139,13 +139,14 @@ static bool end_unshared_lease(struct call *call)
 }
 
 /* Returns true if there is nothing to clean up, because the node has turned away the first write
- * of the request.  The grant has most likely shared that fate, and otherwise the lease expires. */
+ * of the request.  The grant has most likely shared that fate, and otherwise the lease expires.
+ * But a hang-up cancels only the put. */
 static bool was_turned_away(const struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
     return waiter->turn.lease == 0 ||
            (waiter->turn.position == 0 && call->op.outcome == OUTCOME_NOT_APPLIED &&
-            op_write_result(&call->op) == NULL && call->op.err != ERR_NO_SPACE);
+            op_write_result(&call->op) == NULL && call->op.err != ERR_NO_SPACE && !call->hung_up);
 }
 
 static void fail(struct call *call)
@@ -351,6 +352,9 @@ static void on_waited(struct call *call, enum lock_wait_result result)
     struct lock_request *lock = call->ctx;
     const struct lock_waiter *waiter = &lock->waiter;
     lock->has_lost_place = result == LOCK_REMOVED;
+    /* A client that has left before there was a leader has no place to keep. */
+    if (result == LOCK_CANCELLED && call->op.err == ERR_NO_LEADER && waiter->turn.position == 0)
+        result = LOCK_FAILED;
     if (leaves_unconfirmed_put(call))
         lock_queue_abandon_unconfirmed(call);
     if (result == LOCK_ACQUIRED)
