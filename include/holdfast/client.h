@@ -397,7 +397,7 @@ struct holdfast_status {
 struct holdfast_lock_entry {
     struct holdfast_bytes value;
     uint64_t token;    /* The fencing token that the client has, or will get. */
-    uint64_t limit;    /* How many holders it allows, or 0 if the node does not report that. */
+    uint64_t limit;    /* How many holders it allows. */
     const char *lease; /* The id of a holder's lease, or "" for a waiter. */
 };
 
