@@ -75,6 +75,7 @@ struct api_config {
     void *arg;
     /* Checks credentials and rate limits.  If NULL, the server has no access control. */
     struct admission *admission;
+    uint64_t protections; /* The facts about the node's flags (protection_rules.h). */
     /* If true, a request without a credential is served even though the node runs with --auth. */
     bool auth_is_optional;
     /* True if there are root tokens, but no option requires a login, or excuses its lack. */

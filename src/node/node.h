@@ -14,6 +14,7 @@
 #define NODE_NODE_H
 
 #include <auth/auth.h>
+#include <auth/stance.h>
 #include <base/err.h>
 #include <base/error_text.h>
 #include <base/histogram.h>

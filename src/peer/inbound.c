@@ -11,6 +11,7 @@
  * inbound.h, "Calling back", describes what happens if only one of two nodes can connect. */
 #include <peer/inbound.h>
 
+#include <auth/stance.h>
 #include <base/blob.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
@@ -459,16 +460,11 @@ bool inbound_check_auth(struct endpoint *endpoint, struct http_request *request)
 {
     struct refusal refusal;
     char from[HTTP_PEER_MAX] = "";
-    if (endpoint->config.accepts_no_peer)
-        refusal_set(&refusal, REFUSED_OTHER,
-                    "the node at %.80s has --auth, and cannot authenticate other nodes: restart it "
-                    "with --cluster-key-file=FILE, and give all nodes that key",
-                    endpoint->raft_addr);
-    else if (auth_stance_matches(endpoint, request, &refusal))
+    if (auth_stance_admits(endpoint, request, &refusal))
         return true;
     http_request_peer(request, from);
     if (log_due(&endpoint->refusal_logged_ms))
-        log_recurring(LOG_LEVEL_WARN, "refused a peer, so that no client can bypass --auth",
+        log_recurring(LOG_LEVEL_WARN, "refused a peer, so that no client can bypass its login",
                       "from=%s why=\"%s\"", from, refusal.why.text);
     reply_refusal(request, &refusal);
     return false;
@@ -484,7 +480,7 @@ static bool check_sender(struct endpoint *endpoint, const struct peer_table *pee
 {
     struct envelope envelope;
     const char *error;
-    if (endpoint->config.accepts_no_peer)
+    if (auth_stance_admits_nobody(endpoint))
         return inbound_check_auth(endpoint, request);
     if (envelope_decode(http_request_body(request), &envelope, &error) != OK) {
         /* Let a malformed envelope pass.  body_deliver refuses it later, and gives the reason. */
@@ -545,7 +541,7 @@ static void accept_body(struct endpoint *endpoint, const struct peer_table *peer
     for (int i = 0; i < LANES && nonce == NULL; i++)
         link_end_backoff(&peer->links[i]);
     peer->has_greeted = true;
-    peer->auth_stance = auth_stance_of(request);
+    peer->auth_stance = auth_stance_of(request) & STANCE_OF_FLAGS;
     http_request_trust(request);
     if (upgrade == NULL || strcasecmp(upgrade, STREAM_PROTOCOL) != 0) {
         const struct http_header process = { PROCESS_HEADER, endpoint->process };
@@ -565,7 +561,7 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
     /* A node that accepts no peer says so in answer to every request. */
     if (http_request_method(request) != HTTP_POST && !inbound_check_auth(endpoint, request))
         return;
-    if (!endpoint->config.accepts_no_peer && !check_method_and_type(request))
+    if (!auth_stance_admits_nobody(endpoint) && !check_method_and_type(request))
         return;
     struct refusal refusal;
     raft_id from;

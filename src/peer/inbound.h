@@ -14,8 +14,8 @@ bool inbound_is_for_peers(const struct http_request *request);
  * request asks for an upgrade, the connection stays open for the peer's messages. */
 void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
                      struct http_request *request);
-/* Returns true unless clients could bypass --auth through the sender of `request`.  Otherwise
- * replies with a refusal. */
+/* Returns true unless a rule for protections refuses the sender of `request`.  Otherwise replies
+ * with a refusal. */
 bool inbound_check_auth(struct endpoint *endpoint, struct http_request *request);
 /* Calls on_turned_away (peer.h). */
 void inbound_report_turned_away(const struct endpoint *endpoint, const char *from);

@@ -546,7 +546,8 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
     snprintf(headers, sizeof headers,
              "Content-Type: application/octet-stream\r\n%s%s" RAFT_ADDR_HEADER
              ": %s\r\n" PROCESS_HEADER ": %s\r\n",
-             upgrade, auth_stance_greeting(endpoint), endpoint->raft_addr, endpoint->process);
+             upgrade, auth_stance_headers(auth_stance_own(endpoint)).text, endpoint->raft_addr,
+             endpoint->process);
     struct http_client_request request = {
         .address = link->to->text,
         .hint = link->to->hint,

@@ -11,6 +11,7 @@
 #ifndef PEER_PEER_H
 #define PEER_PEER_H
 
+#include <auth/stance.h>
 #include <base/blob.h>
 #include <base/err.h>
 #include <base/error_text.h>
@@ -43,17 +44,6 @@ struct link_failure {
     bool calls_back;
 };
 
-/* Says whether a node's flags require authentication of its clients.  Two nodes with opposite
- * stances refuse each other, because the open one would serve the other's data to everyone.  They
- * do not after `etcdctl auth enable`, which protects all nodes whatever their flags.  A node that
- * is open only because of --optional states neither, so that a running cluster can change over. */
-enum auth_stance {
-    AUTH_STANCE_UNSTATED,
-    AUTH_STANCE_REQUIRED,
-    AUTH_STANCE_OPEN,
-    AUTH_STANCE_UNKNOWN, /* Of a peer that has not connected since this node started. */
-};
-
 struct link_status {
     /* The number of bytes that are queued for the peer but not yet passed to the kernel.  Only the
      * connection for log entries and forwarded writes (LANE_BULK) counts. */
@@ -64,7 +54,8 @@ struct link_status {
     /* Why this node cannot connect to the peer, or NULL if it can.  The pointer is valid until
      * control returns to the event loop. */
     const struct link_failure *failure;
-    enum auth_stance auth_stance; /* Also set if this node asks about itself. */
+    /* Only STANCE_OF_FLAGS, or else STANCE_UNKNOWN.  Also set if this node asks about itself. */
+    enum auth_stance auth_stance;
 };
 
 struct network_ops {
@@ -140,9 +131,12 @@ struct network_stats {
 
 struct http_request;
 
-#define AUTH_STANCE_HEADER "Holdfast-Auth"
-/* Returns the HTTP header line that states `stance`, with its CRLF, or "". */
-const char *auth_stance_header(enum auth_stance stance);
+/* HTTP header lines, each with its CRLF. */
+struct stance_headers {
+    char text[96];
+};
+
+struct stance_headers auth_stance_headers(enum auth_stance stance);
 enum auth_stance auth_stance_of(struct http_request *request);
 
 struct event_base;
@@ -162,10 +156,9 @@ struct transport_config {
     uint32_t connections_max;
     /* The TLS settings for all connections, or NULL for plain TCP.  The caller keeps ownership. */
     struct tls *tls;
-    bool accepts_no_peer; /* True to refuse every request on the raft port. */
-    enum auth_stance auth_stance;
-    /* Returns true after `etcdctl auth enable`.  May be NULL. */
-    bool (*is_auth_enabled)(void *arg);
+    uint64_t protections; /* The facts about this node's flags (protection_rules.h). */
+    /* Returns STANCE_WAIVED and STANCE_UPGRADING, as far as they hold now.  May be NULL. */
+    enum auth_stance (*stance_of_data)(void *arg);
     void *arg;
 };
 

@@ -2,6 +2,7 @@
 #ifndef PEER_PEER_TABLE_H
 #define PEER_PEER_TABLE_H
 
+#include <auth/stance.h>
 #include <base/limits.h>
 #include <peer/frame_body.h>
 #include <peer/outbound_link.h>

@@ -4,6 +4,7 @@
  * this node's messages (outbound_link.c).  Sending only queues a message.  on_iteration_end flushes
  * all queues at the end of the event loop's iteration, so that the messages of one iteration share
  * one write. */
+#include <auth/stance.h>
 #include <base/blob.h>
 #include <base/err.h>
 #include <base/error_text.h>
@@ -122,7 +123,7 @@ static void get_status(struct network *network, raft_id id, struct link_status *
 {
     const struct transport_config *config = &transport_of(network)->endpoint.config;
     struct peer_links *peer = peer_table_find(&transport_of(network)->peers, id);
-    out->auth_stance = id == config->self ? config->auth_stance : AUTH_STANCE_UNKNOWN;
+    out->auth_stance = id == config->self ? config->protections & STANCE_OF_FLAGS : STANCE_UNKNOWN;
     if (peer == NULL)
         return;
     if (peer->has_greeted)

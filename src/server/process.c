@@ -10,6 +10,7 @@
 #include <admission/admission.h>
 #include <api/api.h>
 #include <auth/auth.h>
+#include <auth/protection_rules.h>
 #include <base/blob.h>
 #include <base/config/command_line.h>
 #include <base/config/paths.h>
@@ -421,10 +422,19 @@ static bool budget_descriptors(struct process *process)
     return true;
 }
 
-static bool is_auth_enabled(void *arg)
+static enum auth_stance stance_of_data(void *arg)
 {
+    enum { VERSION_OF_EQUAL_ROLES = 4 };
     const struct process *process = arg;
-    return process->node != NULL && node_auth_enabled(process->node);
+    struct node_status status;
+    if (process->node == NULL)
+        return 0;
+    node_status(process->node, &status);
+    /* A new member and a restored cluster may have an old version too, but no links to lose. */
+    bool is_upgrading = status.cluster_version < VERSION_OF_EQUAL_ROLES && status.applied > 0 &&
+                        !status.bootstrapping;
+    return (node_auth_enabled(process->node) ? STANCE_WAIVED : 0) |
+           (is_upgrading ? STANCE_UPGRADING : 0);
 }
 
 static int open_transport(struct process *process)
@@ -438,9 +448,8 @@ static int open_transport(struct process *process)
         .response_timeout_ms = PEER_ANSWER_TIMEOUT_MS,
         .connections_max = process->descriptors.from_peers,
         .tls = process->peer_tls,
-        .accepts_no_peer = protections_forbid_peers(&process->options),
-        .auth_stance = protections_stance(&process->options),
-        .is_auth_enabled = is_auth_enabled,
+        .protections = protections_of_flags(&process->options),
+        .stance_of_data = stance_of_data,
         .arg = process,
     };
     memcpy(config.incarnation, identity->incarnation, sizeof config.incarnation);
@@ -696,6 +705,15 @@ static int check_former_data(struct process *process)
     return status;
 }
 
+static int check_founder_protections(struct process *process)
+{
+    struct error_text why;
+    const struct protected_data none = { .is_new = process->is_founder };
+    return protections_check(&process->options, none, &why)
+               ? EXIT_STATUS_OK
+               : refuse_options(&process->options, &why);
+}
+
 static int open_all(struct process *process)
 {
     if (!budget_descriptors(process))
@@ -709,8 +727,8 @@ static int open_all(struct process *process)
     if (process->stopped_early)
         return EXIT_STATUS_OK;
     /* What the options alone get wrong is refused before the node joins or founds a cluster. */
-    if (!server_open_tls(&process->options, &process->client_tls, &process->peer_tls, &why) ||
-        !protections_check(&process->options, (struct protected_data){ 0 }, &why))
+    if (!protections_check_flags(&process->options, &why) ||
+        !server_open_tls(&process->options, &process->client_tls, &process->peer_tls, &why))
         return refuse_options(&process->options, &why);
     process->stopped_early = process->after_stop == AFTER_STOP_RELEASE;
     if (process->stopped_early)
@@ -719,8 +737,17 @@ static int open_all(struct process *process)
     if (err != OK)
         return err == ERR_IO ? refuse_start(why.text) : postpone_start(why.text);
     static int (*const steps[])(struct process *) = {
-        find_cluster,   check_former_data, open_stores,   update_raft_address, open_transport,
-        open_admission, open_node,         check_removed, check_protections,   open_api,
+        find_cluster,
+        check_former_data,
+        check_founder_protections,
+        open_stores,
+        update_raft_address,
+        open_transport,
+        open_admission,
+        open_node,
+        check_removed,
+        check_protections,
+        open_api,
     };
     int status = EXIT_STATUS_OK;
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++)
@@ -736,15 +763,11 @@ static void warn_of_insecure_settings(const struct process *process)
 {
     const struct options *options = &process->options;
     char host[256];
-    bool has_roots = options->root_token_file[0] != '\0';
-    if (options->optional.peer_tls || options->optional.client_tls || options->optional.auth)
-        log_warn("some protections are optional, because of --optional",
-                 "advice=\"remove that option when holdfast doctor shows that nothing needs it\"");
-    if (options->auth && !has_roots)
-        log_warn("without --root-token-file this node has no administrator to create tokens",
-                 "advice=\"holdfast keygen > root.token, and add --root-token-file=root.token\"");
-    if (!options->auth && has_roots)
-        log_warn("--root-token-file has no effect without --auth or etcdctl auth enable", "");
+    uint64_t facts =
+        protections_at_start(options, protections_of_node(process->node, process->log));
+    for (const struct protection_rule *rule = NULL;
+         (rule = protection_warning(facts, rule)) != NULL;)
+        log_warn(rule->text, "advice=\"%s\"", rule->advice);
     if (process->client_tls != NULL &&
         !tls_own_matches_host(process->client_tls, server_host_of(options->http_addr, host)))
         log_warn("clients will refuse this node: its certificate does not name its --http-addr",
@@ -893,7 +916,7 @@ static bool check_first_start(const struct options *options, const char *path,
 static int check_only(const struct options *options)
 {
     char path[DATA_PATH_MAX];
-    struct protected_data data = { 0 };
+    struct protected_data data = { .is_new = options->storage == STORAGE_MEMORY };
     struct error_text why, unread;
     bool is_root_user = geteuid() == 0;
     if (!server_check_files(options, &why))
@@ -903,8 +926,14 @@ static int check_only(const struct options *options)
     bool is_read =
         options->storage != STORAGE_LMDB || (data_directory_act_as_owner(path, &unread) == OK &&
                                              protections_of_directory(path, &data, &unread));
-    if (!protections_check(options, data, &why) || !check_first_start(options, path, &why))
+    /* With --discover, only the other nodes can say whether this one founds a cluster. */
+    data.is_new = data.is_new && options->join.n == 0 && options->discover.kind == DISCOVER_NONE;
+    if (!check_first_start(options, path, &why) || !protections_check(options, data, &why))
         return refuse_options(options, &why);
+    uint64_t facts = protections_at_start(options, data) | AT_CHECK;
+    for (const struct protection_rule *rule = NULL;
+         (rule = protection_warning(facts, rule)) != NULL;)
+        printf("warning: %s: %s\n", rule->text, rule->advice);
     /* This logs what the node would make of OpenTelemetry's variables. */
     trace_settings_free(trace_settings_new(options->trace_url, options->trace_per_million));
     puts("the options, keys and certificates are valid");

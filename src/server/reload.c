@@ -55,7 +55,8 @@ bool server_check_files(const struct options *options, struct error_text *why)
 {
     const struct admission_config admission = server_admission_config(options);
     struct tls *client_tls = NULL, *peer_tls = NULL;
-    bool good = server_open_tls(options, &client_tls, &peer_tls, why);
+    bool good = protections_check_flags(options, why) &&
+                server_open_tls(options, &client_tls, &peer_tls, why);
     tls_free(client_tls);
     tls_free(peer_tls);
     return good && admission_check(&admission, why);

@@ -1,10 +1,6 @@
-/* tls_files.c - loads the node's certificates and keys, and keeps them up to date.
- *
- * The checks in this file stop a node from starting with settings that would expose the data or the
- * clients' tokens to the network. */
+/* tls_files.c - loads the node's certificates and keys, and keeps them up to date. */
 #include <server/tls_files.h>
 
-#include <base/config/values.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
 #include <base/log.h>
@@ -20,21 +16,6 @@ enum { WARN_AGAIN_MS = 24 * 60 * 60 * 1000, DAY_S = 24 * 60 * 60 };
 
 /* ---- at the start */
 
-/* Returns true if other machines can reach the raft port.  Without TLS, any of them could then
- * read, change and destroy all data. */
-static bool is_raft_port_exposed(const struct options *options)
-{
-    return !address_is_loopback(options->raft_addr, true) ||
-           !address_is_loopback(options->raft_listen, true);
-}
-
-/* May have to wait for DNS. */
-static bool is_client_port_exposed(const struct options *options)
-{
-    return !address_is_loopback(options->http_addr, true) ||
-           !address_is_loopback(options->http_listen, true);
-}
-
 const char *server_host_of(const char *address, char host[256])
 {
     struct error_text ignored;
@@ -42,86 +23,6 @@ const char *server_host_of(const char *address, char host[256])
     if (!address_parse(address, true, host, &port, &ignored))
         host[0] = '\0';
     return host;
-}
-
-/* Rejects --auth if clients would send their tokens over the network without TLS, unless --insecure
- * allows that. */
-static bool check_tokens(const struct options *options, struct error_text *why)
-{
-    char host[256];
-    bool requires_tls = options->tls_cert[0] != '\0' && !options->optional.client_tls;
-    if (!options->auth || requires_tls || options->insecure || !is_client_port_exposed(options))
-        return true;
-    if (options->optional.client_tls)
-        return reject(why, "while client-tls is optional, clients can send their tokens in plain "
-                           "text: add --insecure until it is required");
-    server_host_of(options->http_addr, host);
-    return reject(why,
-                  "clients would send their tokens to %.80s in plain text: create a certificate "
-                  "(holdfast cert init; holdfast cert issue %s %.60s) and add --tls-cert=%s.crt "
-                  "--tls-key=%s.key; or, behind a load balancer that terminates TLS for this "
-                  "node, add --insecure",
-                  options->http_addr, options->id, host, options->id, options->id);
-}
-
-/* Rejects a client port on which other machines would be served without a credential, unless
- * --insecure allows that. */
-static bool check_client_port(const struct options *options, struct error_text *why)
-{
-    char host[256];
-    bool requires_identity = options->auth && !options->optional.auth;
-    bool requires_certificate = options->tls_client_required && !options->optional.client_tls;
-    if (requires_identity || requires_certificate || options->insecure ||
-        !is_client_port_exposed(options))
-        return true;
-    const char *harm =
-        options->witness ? "read the members and metrics" : "read and change all data";
-    if (options->auth || options->tls_client_required)
-        return reject(why,
-                      "while %s is optional, other machines can %s through the client port: add "
-                      "--insecure until it is required",
-                      options->auth ? "auth" : "client-tls", harm);
-    bool listens_widely = !address_is_loopback(options->http_listen, true);
-    error_text_set(
-        why,
-        "other machines can reach the client port at %.80s, and could %s: create a token "
-        "(holdfast keygen > root.token) and add --auth --root-token-file=root.token",
-        listens_widely ? options->http_listen : options->http_addr, harm);
-    if (options->tls_cert[0] == '\0')
-        error_text_append(why,
-                          ", and a certificate (holdfast cert init; holdfast cert issue %s %.60s) "
-                          "and add --tls-cert=%s.crt --tls-key=%s.key",
-                          options->id, server_host_of(options->http_addr, host), options->id,
-                          options->id);
-    error_text_append(why, "; or, if only trusted clients can reach it, add --insecure");
-    return false;
-}
-
-/* Writes an error message to `why`.  The message says that the raft port is unprotected, and gives
- * advice that depends on `options`.  Always returns false. */
-static bool refuse_exposed(const struct options *options, struct error_text *why)
-{
-    char host[256];
-    if (options->optional.peer_tls)
-        return reject(why, "while peer-tls is optional, other machines can read and change all "
-                           "data through the raft port: add --insecure until it is required");
-    server_host_of(options->raft_addr, host);
-    if (options->join.n > 0 || options->discover.kind != DISCOVER_NONE)
-        return reject(
-            why,
-            "other machines can reach the raft port of %.80s, and could read and change all "
-            "data: start this node with the members' configuration; copy their key and add "
-            "--cluster-key-file=cluster.key, or their CA certificate and add --peer-ca, "
-            "--peer-cert and --peer-key; if they run with --insecure, add that",
-            options->raft_addr);
-    return reject(
-        why,
-        "other machines can reach the raft port of %.80s, and could read and change all data: "
-        "create a key (holdfast keygen cluster.key), copy it to all nodes, and add "
-        "--cluster-key-file=cluster.key; or use certificates (holdfast cert init; holdfast cert "
-        "issue %s %.60s) and add --peer-cert=%s.crt --peer-key=%s.key --peer-ca=ca.crt; or, on a "
-        "fully trusted network, add --insecure",
-        options->raft_addr, options->id, host, options->id, options->id);
 }
 
 bool server_open_tls(const struct options *options, struct tls **client_tls, struct tls **peer_tls,
@@ -146,8 +47,6 @@ bool server_open_tls(const struct options *options, struct tls **client_tls, str
                                      .own_id = options->id,
                                      .is_peer_link = true,
                                      .optional = options->optional.peer_tls };
-    if (!check_tokens(options, why))
-        return false;
     if (options->tls_cert[0] != '\0') {
         *client_tls = tls_new(&clients, why);
         if (*client_tls == NULL)
@@ -158,10 +57,7 @@ bool server_open_tls(const struct options *options, struct tls **client_tls, str
         if (*peer_tls == NULL || !tls_check_own_certificate(*peer_tls, why))
             return false;
     }
-    bool requires_peer_tls = *peer_tls != NULL && !options->optional.peer_tls;
-    if (!requires_peer_tls && !options->insecure && is_raft_port_exposed(options))
-        return refuse_exposed(options, why);
-    return check_client_port(options, why);
+    return true;
 }
 
 /* ---- while the node runs */

@@ -25,9 +25,7 @@ struct tls_watch {
 
 /* Reads the certificates and keys into *client_tls and *peer_tls, which must be NULL, and stay so
  * for a port without TLS.  The caller frees both, also after a failure.  Returns false with a
- * message in `why` if a file is unusable.  Unless --insecure is set, it also fails if other
- * machines could reach the raft port without TLS, or if clients would send their tokens over the
- * network in plain text. */
+ * message in `why` if a file is unusable. */
 bool server_open_tls(const struct options *options, struct tls **client_tls, struct tls **peer_tls,
                      struct error_text *why);
 

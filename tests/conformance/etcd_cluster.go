@@ -90,7 +90,7 @@ func (c *ClusterConfig) flags() []string {
 	}
 	if tls := c.ClientTLS; tls != nil {
 		flags = append(flags, "--tls-cert="+tls.CertFile, "--tls-key="+tls.KeyFile,
-			"--tls-client-ca="+tls.TrustedCAFile, "--tls-client-required")
+			"--tls-client-ca="+tls.TrustedCAFile, "--tls-client-required", "--insecure")
 	}
 	return flags
 }

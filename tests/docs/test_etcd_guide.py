@@ -69,7 +69,7 @@ class Sentences(unittest.TestCase):
         self.cluster.paste("umask 077; holdfast keygen > root.token")
         self.node = self.cluster.start_node(
             "holdfast server --id=node1 --raft-addr=localhost:9001 --http-addr=localhost:8001 "
-            "--root-token-file=root.token"
+            "--root-token-file=root.token --insecure"
         )
         self.cluster.wait_ready()
         self.unused = inline_commands("etcdctl ")

@@ -69,6 +69,9 @@ class Configuration(unittest.TestCase):
         self.cluster = SecureCluster(1, lambda node: [f"--config={self.folder}/conf"])
         self.node, self.folder = self.cluster.nodes[0], pathlib.Path(self.cluster.path("etc"))
         self.mend()
+        self.node.start("--insecure")  # without it, a root token that protects nothing founds no cluster
+        self.cluster.wait_ready()
+        self.node.stop()
         self.enterContext(self.cluster)
         self.cluster.wait_ready()
 
@@ -96,6 +99,7 @@ class Configuration(unittest.TestCase):
     def test_the_check_refuses_what_only_a_first_start_refuses(self):
         new = f"--data-dir={self.folder}/new"
         for flags, message in (
+            ([new], "--root-token-file alone refuses nobody"),
             ([new, "--witness"], "cannot be a cluster by itself"),
             ([new, f"--join={self.node.raft_addr}"], "lists only this node"),
             ([f"--data-dir={self.folder}/conf"], "is not a directory"),
@@ -108,7 +112,7 @@ class Configuration(unittest.TestCase):
     def test_the_check_works_beside_a_node_and_creates_nothing(self):
         self.assertEqual(self.check().returncode, 0)
         elsewhere = self.folder / "logs" / "new"
-        self.assertEqual(self.check(f"--data-dir={elsewhere}", f"--audit-log={elsewhere}").returncode, 0)
+        self.assertEqual(self.check(f"--data-dir={elsewhere}", f"--audit-log={elsewhere}", "--insecure").returncode, 0)
         self.assertFalse(elsewhere.exists())
 
     def alarms(self):

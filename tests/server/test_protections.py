@@ -1,6 +1,7 @@
 """A missing flag opens no cluster: a node refuses to start, or its peers refuse it."""
 
 import contextlib
+import os
 import pathlib
 import re
 import shlex
@@ -9,7 +10,7 @@ import ssl
 import subprocess
 import unittest
 
-from support import advice
+from support import advice, releases
 from support.auth import ROOT, root_file
 from support.cluster import HANG_S, STABLE_LEADER, Connection, ask, main, wait_for
 from support.commands import failed_start, run
@@ -50,7 +51,7 @@ class Protections(unittest.TestCase):
     def start_and_enable_auth(self, n):
         cluster = self.prepare(n)
         for node in cluster.nodes:
-            node.start(self.key, self.auth[1])
+            node.start(self.key, self.auth[1], "--insecure")
         leader = cluster.wait_ready()
         add_user(leader, b"root")
         call(leader, "AuthEnable")
@@ -172,12 +173,37 @@ class Record(Protections):
         self.assertIn("reload_refused", node.status()["alarms"])
 
 
+class RootToken(Protections):
+    def test_a_root_token_that_protects_nothing_founds_no_cluster(self):
+        cluster = self.prepare(1)
+        node, token = cluster.nodes[0], self.auth[1]
+        for flags in [], [self.key], ["--storage=memory"], ["--peers=127.0.0.1:1"]:
+            self.assert_refused(node, [token, *flags], "--root-token-file alone refuses nobody")
+        self.assertFalse(pathlib.Path(node.data).exists())
+        for flags in ["--insecure"], ["--auth"], ["--auth", "--optional=auth"], ["--join=127.0.0.1:1"]:
+            self.assertEqual(self.check(node, token, *flags).returncode, 0, flags)
+
+    def test_a_cluster_that_exists_starts_with_such_a_token(self):
+        cluster = self.prepare(1)
+        node, token = cluster.nodes[0].start(), self.auth[1]
+        cluster.wait_ready()
+        checked = self.check(node, token)
+        self.assertEqual(checked.returncode, 0)
+        self.assertIn("--root-token-file has no effect", checked.stdout)
+        self.restart(cluster, node, token)
+
+
 class Peers(Protections):
     def assert_join_is_refused(self, cluster, flags, message):
         status, said = failed_start(*Joiner(cluster, "new").flags(), *flags)
         self.assertEqual(status, 2, said)
         self.assertIn(message, said)
         self.assertEqual(list(members(cluster)), ["node1"])
+
+    def joiner_at(self, cluster, member):
+        new = Joiner(cluster, "new")
+        new.line = [f"--join={member.raft_addr}" if flag.startswith("--join=") else flag for flag in new.line]
+        return new
 
     def test_a_node_without_auth_cannot_join_unless_it_is_a_witness(self):
         cluster = self.prepare(1)
@@ -199,8 +225,8 @@ class Peers(Protections):
             witness = Joiner(cluster, "witness", "--witness").start(self.key)
             cluster.nodes.append(witness)
             wait_members(cluster, ["node1", "node2", "witness"])
-            new = Joiner(cluster, "new", self.key)
-            new.line = [f"--join={witness.raft_addr}" if flag.startswith("--join=") else flag for flag in new.line]
+            new = self.joiner_at(cluster, witness)
+            new.line.append(self.key)
             status, said = failed_start(*new.flags(), *other)
             self.assertEqual(status, 2, said)
             self.assertIn(message, said)
@@ -220,8 +246,63 @@ class Peers(Protections):
         cluster.wait_ready()
         for flags in [], self.tls:
             self.assert_join_is_refused(cluster, [self.key, *flags], "requires authentication of clients")
-        cluster.nodes.append(Joiner(cluster, "second").start(self.key, *self.tls, *self.auth))
+        self.assert_join_is_refused(cluster, [self.key, *self.tls, *self.auth], "enforces no roles")
+        cluster.nodes.append(Joiner(cluster, "second").start(self.key, *self.required))
         wait_members(cluster, ["node1", "second"])
+
+    def test_a_node_that_enforces_no_roles_joins_through_no_member_and_no_witness(self):
+        cluster = self.prepare(2)
+        self.prepare_certificates(cluster)
+        for node in cluster.nodes:
+            node.start(self.key, *self.tls, *self.auth)
+        cluster.wait_ready()
+        cluster.nodes.append(Joiner(cluster, "witness", "--witness").start(self.key, *self.tls))
+        wait_members(cluster, ["node1", "node2", "witness"])
+        for member in cluster.nodes:
+            for flags in self.required, (*self.required, "--optional=client-tls"):
+                status, said = failed_start(*self.joiner_at(cluster, member).flags(), self.key, *flags)
+                self.assertEqual(status, 2, said)
+                self.assertIn("limits each client to its roles", said)
+
+    def test_first_members_form_no_cluster_while_one_enforces_no_roles(self):
+        cluster = self.prepare(2)
+        self.prepare_certificates(cluster)
+        cluster.nodes[0].start(self.key, *self.required, *self.auth)
+        cluster.nodes[1].start(self.key, *self.required)
+        wait_for("each node says why", lambda: all(MISMATCH in node.log() for node in cluster.nodes))
+        self.assertIsNone(cluster.leader())
+
+    def test_a_running_cluster_with_client_certificates_turns_roles_on_and_off(self):
+        cluster = self.prepare(2)
+        self.prepare_certificates(cluster)
+        for node in cluster.nodes:
+            node.start(self.key, *self.required)
+        cluster.wait_ready()
+        optional = *self.auth, "--optional=auth"
+        for flags in optional, self.auth, optional, ():
+            for node in cluster.nodes:
+                self.restart(cluster, node, *self.required, *flags)
+                self.assertEqual(node.put("key", b"value").status, 200)
+
+    @unittest.skipUnless(os.environ.get("HOLDFAST_OLD"), "needs the last release")
+    def test_members_of_the_last_release_that_differ_in_roles_upgrade_but_do_not_finalize(self):
+        cluster = self.prepare(2)
+        self.prepare_certificates(cluster)
+        strict, lax = cluster.nodes
+        flags = {strict: (*self.required, *self.auth), lax: self.required}
+        for node in cluster.nodes:
+            node.launch([os.environ["HOLDFAST_OLD"], "server", *node.flags(), self.key, *flags[node]])
+        cluster.wait_ready()
+        self.assertIn("if another member has --auth", self.check(lax, self.key, *self.required).stdout)
+        for node in strict, lax, strict:
+            self.restart(cluster, node, *flags[node])
+            self.assertEqual(node.put("key", b"value").status, 200)
+        refused = ask(strict, "POST", "/cluster/finalize")
+        self.assertIn(b"restart node2 with --auth", refused.body)
+        self.restart(cluster, lax, *flags[strict])
+        wait_for("it is finalized", lambda: ask(strict, "POST", "/cluster/finalize").status == 200)
+        wait_for("all know", lambda: releases.versions(cluster) == {releases.NEWEST})
+        self.restart(cluster, lax, *flags[strict])
 
     def test_a_running_cluster_turns_client_certificates_on_and_off(self):
         cluster = self.prepare(2)
@@ -308,6 +389,21 @@ class Peers(Protections):
             with contextlib.closing(Connection(node.raft_port)) as connection:
                 self.assertEqual(connection.request(method, path).code(), "refused")
 
+    def test_required_client_certificates_without_a_cluster_key_accept_no_peer(self):
+        cluster = self.prepare(1)
+        self.prepare_certificates(cluster)
+        node = cluster.nodes[0]
+        self.assert_refused(node, [*self.required, "--peers=127.0.0.1:1"], "holdfast keygen cluster.key")
+        node.start(*self.required)
+        cluster.wait_ready()
+        self.assert_join_is_refused(cluster, [*self.required, "--insecure"], "cannot authenticate other nodes")
+        node.stop()
+        node.start(*self.required, "--insecure")
+        cluster.wait_ready()
+        cluster.nodes.append(Joiner(cluster, "second").start(*self.required, "--insecure"))
+        wait_members(cluster, ["node1", "second"])
+        self.assertIn("holdfast keygen cluster.key", self.check(node, *self.required, "--peers=").stderr)
+
     def test_auth_without_a_cluster_key_does_not_start_if_it_needs_peers(self):
         cluster = self.prepare(1)
         node = cluster.nodes[0]
@@ -337,7 +433,7 @@ class Peers(Protections):
 
 
 class Doctor(Protections):
-    """In release 0.2.0, open and protected nodes work together.  Here a node with --optional talks to both kinds."""
+    """A node with --optional talks to both open and protected nodes."""
 
     def findings(self, cluster, *flags):
         scheme = "https" if cluster.tls else "http"
@@ -371,7 +467,7 @@ class Doctor(Protections):
         cluster = self.prepare(2)
         self.prepare_certificates(cluster)
         cluster.nodes[0].start(self.key, *self.tls, *self.auth)
-        cluster.nodes[1].start(self.key, *self.required)
+        cluster.nodes[1].start(self.key, *self.required, *self.auth, "--optional=auth")
         cluster.wait_ready()
         cluster.nodes.append(Joiner(cluster, "witness", "--witness").start(self.key, *self.tls))
         wait_members(cluster, ["node1", "node2", "witness"])

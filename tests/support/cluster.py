@@ -220,7 +220,10 @@ class Node:
             earlier = [i for i, word in enumerate(command) if str(word).startswith(flag)][:-1]
             command = [word for i, word in enumerate(command) if i not in earlier]
         has_key = any(str(word).startswith(("--cluster-key-file=", "--peer-cert=")) for word in command)
-        needs_waiver = "--auth" in command and not has_key and self.cluster.trusts_local_users
+        has_login = "--auth" in command or "--tls-client-required" in command
+        has_root_token = any(str(word).startswith("--root-token-file=") for word in command)
+        is_new = not os.path.exists(os.path.join(self.data, "log"))
+        needs_waiver = (not has_key if has_login else has_root_token and is_new) and self.cluster.trusts_local_users
         with open(self.log_path, "ab") as log:
             self.process = Process(
                 [*self.inside, *self.cluster.wrapper, *command],
@@ -355,7 +358,7 @@ class Cluster:
     tls = None  # the clients' ssl.SSLContext, if the nodes speak https
     commit_s = 0  # what slow disks and links add to a write
     volume = None  # see use_volume
-    trusts_local_users = True  # nodes with --auth and without a cluster key get --insecure, and so accept each other
+    trusts_local_users = True  # --insecure is added to a login without a key, and to a new node's idle root token
 
     def __init__(self, n, *extra, wrapper=(), keep=False, environment=None, witness=False):
         self.directory = tempfile.mkdtemp(prefix="holdfast-test-")

@@ -110,7 +110,7 @@ def add_user(node, name, *permissions):
 def start(test, n, *flags):
     """A cluster with the user root and a root token; auth is not enabled yet."""
     cluster = Cluster(n, environment=PATIENT)
-    cluster.extra = (f"--root-token-file={root_file(cluster)}", *flags)
+    cluster.extra = (f"--root-token-file={root_file(cluster)}", "--insecure", *flags)
     cluster.token = ROOT
     add_user(test.enterContext(cluster).wait_ready(), b"root")
     return cluster

@@ -5,6 +5,7 @@
  * private event loop while they wait. */
 #include <server/bootstrap/ask_member.h>
 
+#include <auth/stance.h>
 #include <base/blob.h>
 #include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
@@ -235,9 +236,9 @@ void ask_member_send(struct question *question, unsigned key, const char *addres
     struct error_text why;
     /* A member refuses the opposite stance now, so that it gains no learner that it cannot talk to.
      */
-    char headers[128];
+    char headers[160];
     snprintf(headers, sizeof headers, "%s%s", request.headers,
-             auth_stance_header(protections_stance(&process->options)));
+             auth_stance_headers(protections_of_flags(&process->options) & STANCE_OF_FLAGS).text);
     if (question->join.size > 0)
         request.headers = headers;
     if (question->server == NULL &&

@@ -1,24 +1,22 @@
-/* protections.c - keeps a node from serving protected data to everyone because a flag is missing.
+/* protections.c - collects the facts about a node's flags and data, by which protection_rules.c
+ * decides.
  *
- * Client authentication (--auth or --tls-client-required) and TLS between nodes are options of a
- * node, but one node that lacks them opens the whole cluster.  So a node records which of them it
- * requires, and each start checks the options against that record.  Only --optional gives up a
- * recorded protection.  --insecure does not, because many nodes always need it, such as those
- * behind a proxy for TLS.
- *
+ * A node records which protections it requires, so that later starts can be compared with them.
  * The record is a row of the log, which is written before any entry of this run, and which a
  * witness and a node with a damaged state have too.  The state gets a copy with each flush, for
  * backups.  That copy counts too if it is newer than the log's row, because a restore and release
- * 0.2.0 write only the state.
- *
- * A new member has no record.  Its peers refuse it instead (enum auth_stance). */
+ * 0.2.0 write only the state. */
 #include <server/directory/protections.h>
 
+#include <auth/protection_rules.h>
+#include <auth/stance.h>
 #include <base/config/values.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/limits.h>
+#include <base/os/address.h>
 #include <base/slice.h>
+#include <server/tls_files.h>
 #include <statemachine/statemachine_auth.h>
 #include <storage/meta_rows.h>
 #include <storage/meta_table.h>
@@ -84,6 +82,7 @@ static enum err read_environment(const char *path, enum readonly_env which,
     enum err err = readonly_open(path, which, &env, why);
     if (err != OK)
         return err;
+    out->is_new = false;
     err = readonly_begin(env);
     if (err != OK)
         error_text_set(why, "cannot read %.300s: %s", path, err_text(err));
@@ -104,11 +103,12 @@ static enum err read_environment(const char *path, enum readonly_env which,
 bool protections_of_directory(const char *path, struct protected_data *out, struct error_text *why)
 {
     struct record_copy in_log = { 0 }, in_state = { 0 };
-    *out = (struct protected_data){ 0 };
+    *out = (struct protected_data){ .is_new = true };
     enum err err = read_environment(path, READONLY_LOG, &in_log, out, why);
     if (err == OK || err == ERR_NOT_FOUND)
         err = read_environment(path, READONLY_STATE, &in_state, out, why);
     out->recorded = merge_records(in_log, in_state);
+    out->is_new = out->is_new && err == ERR_NOT_FOUND;
     return err == OK || err == ERR_NOT_FOUND;
 }
 
@@ -124,20 +124,24 @@ void protections_record(const struct options *options, struct node *node, struct
     log->ops->submit(log, job);
 }
 
-/* ---- the rules */
+/* ---- the facts */
 
 /* Each of these protections keeps anonymous clients out. */
 static const uint64_t CLIENT_PROTECTIONS = PROTECTED_BY_AUTH | PROTECTED_BY_CLIENT_CERT;
 
+static bool has_peer_tls(const struct options *options)
+{
+    return options->cluster_key_file[0] != '\0' || options->peer_cert[0] != '\0';
+}
+
 uint64_t protections_required(const struct options *options)
 {
-    bool has_peer_tls = options->cluster_key_file[0] != '\0' || options->peer_cert[0] != '\0';
     uint64_t required = 0;
     if (options->auth && !options->optional.auth)
         required |= PROTECTED_BY_AUTH;
     if (options->tls_client_required && !options->optional.client_tls)
         required |= PROTECTED_BY_CLIENT_CERT;
-    if (has_peer_tls && !options->optional.peer_tls)
+    if (has_peer_tls(options) && !options->optional.peer_tls)
         required |= PROTECTED_BY_PEER_TLS;
     return required;
 }
@@ -168,74 +172,100 @@ uint64_t protections_covered(const struct options *options)
     return covered;
 }
 
-uint64_t protections_lacking(uint64_t covered, struct protected_data data)
+static uint64_t fact_if(bool holds, uint64_t fact)
 {
-    uint64_t missing = data.recorded & ~covered;
-    /* After `etcdctl auth enable`, the data is protected without any flag for clients. */
-    if (data.state_requires_auth)
-        return missing & PROTECTED_BY_PEER_TLS;
-    /* Without peer TLS, anyone who can reach the raft port can fetch the whole state, and so bypass
-     * authentication. */
-    return (data.recorded & CLIENT_PROTECTIONS) != 0 ? missing : 0;
+    return holds ? fact : 0;
 }
 
-bool protections_forbid_peers(const struct options *options)
+static enum auth_stance stance_of(const struct options *options)
 {
-    uint64_t required = protections_required(options);
-    return (required & PROTECTED_BY_AUTH) != 0 && (required & PROTECTED_BY_PEER_TLS) == 0 &&
-           !options->insecure;
+    if (options->witness)
+        return 0;
+    return fact_if(authenticates_clients(options), STANCE_LOGIN) |
+           fact_if(!options->auth && !options->tls_client_required, STANCE_OPEN) |
+           fact_if(options->auth && !options->optional.auth, STANCE_ROLES) |
+           fact_if(!options->auth, STANCE_NO_ROLES);
 }
 
-enum auth_stance protections_stance(const struct options *options)
+uint64_t protections_of_flags(const struct options *options)
 {
-    /* A witness has no data. */
-    if (options->witness || is_open_on_purpose(options))
-        return AUTH_STANCE_UNSTATED;
-    return authenticates_clients(options) ? AUTH_STANCE_REQUIRED : AUTH_STANCE_OPEN;
+    const struct optional_protections *optional = &options->optional;
+    bool has_client_tls = options->tls_cert[0] != '\0';
+    bool joins = options->join.n > 0 || options->discover.kind != DISCOVER_NONE;
+    return stance_of(options) | fact_if(options->auth, WITH_AUTH) |
+           fact_if(options->tls_client_required, WITH_CLIENT_CERTS) |
+           fact_if(options->tls_client_ca[0] != '\0', WITH_CLIENT_CA) |
+           fact_if(has_client_tls, WITH_CLIENT_TLS) |
+           fact_if(has_peer_tls(options), WITH_PEER_TLS) |
+           fact_if(options->root_token_file[0] != '\0', WITH_ROOT_TOKEN) |
+           fact_if(options->insecure, WITH_INSECURE) | fact_if(options->witness, WITH_WITNESS) |
+           fact_if(joins, WITH_JOIN) | fact_if(joins || options->peers.n > 0, NEEDS_PEERS) |
+           fact_if(optional->auth, OPTIONAL_AUTH) |
+           fact_if(optional->client_tls, OPTIONAL_CLIENT_TLS) |
+           fact_if(optional->peer_tls, OPTIONAL_PEER_TLS) |
+           fact_if(authenticates_clients(options), REQUIRES_LOGIN) |
+           fact_if(has_client_tls && !optional->client_tls, REQUIRES_CLIENT_TLS) |
+           fact_if(has_peer_tls(options) && !optional->peer_tls, REQUIRES_PEER_TLS);
 }
 
-static bool refuse_lacking(uint64_t lacking, struct error_text *why)
+uint64_t protections_of_data(uint64_t covered, struct protected_data data)
 {
-    const char *for_clients = "", *to_give_up = "that key and --optional=peer-tls";
-    bool lacks_peer_tls = (lacking & PROTECTED_BY_PEER_TLS) != 0;
-    if ((lacking & PROTECTED_BY_AUTH) != 0) {
-        for_clients = " --auth --root-token-file=root.token (for a new token: umask 077; holdfast "
-                      "keygen > root.token)";
-        to_give_up = "--auth --optional=auth";
-    } else if ((lacking & PROTECTED_BY_CLIENT_CERT) != 0) {
-        for_clients = " --tls-client-required and its TLS files, or with --auth";
-        to_give_up = "--tls-client-required --optional=client-tls";
-    }
-    return reject(
-        why,
-        "this data comes from a cluster that requires authentication, and with these flags anyone "
-        "who reaches this node could read it: start the node with%s%s%s; or, to give up that "
-        "protection, start it once with %s",
-        for_clients, for_clients[0] != '\0' && lacks_peer_tls ? " and" : "",
-        lacks_peer_tls ? " --cluster-key-file=cluster.key (for a new key: holdfast keygen "
-                         "cluster.key)"
-                       : "",
-        to_give_up);
+    uint64_t dropped = data.recorded & ~covered;
+    return fact_if(data.state_requires_auth, STANCE_WAIVED) | fact_if(data.has_peers, NEEDS_PEERS) |
+           fact_if(data.is_new, AT_FOUNDING) |
+           fact_if((data.recorded & CLIENT_PROTECTIONS) != 0, HAD_LOGIN) |
+           fact_if((dropped & PROTECTED_BY_AUTH) != 0, DROPS_AUTH) |
+           fact_if((dropped & PROTECTED_BY_CLIENT_CERT) != 0, DROPS_CLIENT_CERTS) |
+           fact_if((dropped & PROTECTED_BY_PEER_TLS) != 0, DROPS_PEER_TLS);
+}
+
+uint64_t protections_at_start(const struct options *options, struct protected_data data)
+{
+    return AT_START | protections_of_flags(options) |
+           protections_of_data(protections_covered(options), data);
+}
+
+/* ---- the verdict on a start */
+
+static bool judge(const struct options *options, uint64_t facts, struct error_text *why)
+{
+    const struct protection_rule *rule = protection_refusal(facts);
+    if (rule == NULL)
+        return true;
+    char http_host[256], raft_host[256];
+    bool listens_widely =
+        (facts & EXPOSED_CLIENT_PORT) != 0 && address_is_loopback(options->http_addr, false);
+    const struct protection_names names = {
+        .id = options->id,
+        .http_addr = listens_widely ? options->http_listen : options->http_addr,
+        .http_host = server_host_of(options->http_addr, http_host),
+        .raft_addr = options->raft_addr,
+        .raft_host = server_host_of(options->raft_addr, raft_host),
+    };
+    protection_explain(rule, &names, why);
+    return false;
 }
 
 bool protections_check(const struct options *options, struct protected_data data,
                        struct error_text *why)
 {
-    uint64_t lacking = protections_lacking(protections_covered(options), data);
-    if (lacking != 0)
-        return refuse_lacking(lacking, why);
-    bool needs_peers = data.has_peers || options->peers.n > 0 || options->join.n > 0 ||
-                       options->discover.kind != DISCOVER_NONE;
-    if (!needs_peers || !protections_forbid_peers(options))
-        return true;
-    return reject(why,
-                  "any user of this machine could pose as a node and read all data, in spite of "
-                  "--auth: %s",
-                  options->optional.peer_tls
-                      ? "add --insecure while peer-tls is optional; when all nodes have the key, "
-                        "restart each without --optional=peer-tls and --insecure"
-                      : "create a key (holdfast keygen cluster.key), and give all nodes "
-                        "--cluster-key-file=cluster.key; in a running cluster, first restart each "
-                        "node with the key and --optional=peer-tls --insecure, then each without "
-                        "these two flags; or, if all users are trusted, add --insecure");
+    return judge(options, protections_at_start(options, data), why);
+}
+
+/* Returns `exposed` if other machines can reach a port.  Finding out may wait for DNS, so this
+ * function does it only if the answer matters. */
+static uint64_t exposure_of(const char *address, const char *listen, uint64_t facts,
+                            uint64_t exposed)
+{
+    return fact_if(protection_refusal(facts | exposed) != protection_refusal(facts) &&
+                       !(address_is_loopback(address, true) && address_is_loopback(listen, true)),
+                   exposed);
+}
+
+bool protections_check_flags(const struct options *options, struct error_text *why)
+{
+    uint64_t facts = AT_START | protections_of_flags(options);
+    facts |= exposure_of(options->http_addr, options->http_listen, facts, EXPOSED_CLIENT_PORT);
+    facts |= exposure_of(options->raft_addr, options->raft_listen, facts, EXPOSED_RAFT_PORT);
+    return judge(options, facts, why);
 }

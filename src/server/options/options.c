@@ -301,9 +301,6 @@ static bool check_tls(const struct options *out, struct error_text *why)
     if (!is_set(out->tls_client_ca) && (is_set(out->tls_client_crl) || out->tls_client_required))
         return reject(why, "tls-client-crl and tls-client-required need the CA of the clients' "
                            "certificates: add tls-client-ca");
-    if (is_set(out->tls_client_ca) && !out->auth && !out->tls_client_required)
-        return reject(why, "tls-client-ca alone refuses nobody: add tls-client-required to admit "
-                           "only clients with a certificate, or auth to give each its own roles");
     if (peers && is_set(out->cluster_key_file))
         return reject(why, "nodes authenticate with either cluster-key-file or peer-cert, "
                            "peer-key and peer-ca, not both");
@@ -311,18 +308,6 @@ static bool check_tls(const struct options *out, struct error_text *why)
         return reject(why, "cluster-key-scope needs the key: add cluster-key-file");
     if (peers && !(is_set(out->peer_cert) && is_set(out->peer_key) && is_set(out->peer_ca)))
         return reject(why, "peer-cert, peer-key and peer-ca go together: give all three");
-    return true;
-}
-
-static bool check_optional(const struct options *out, struct error_text *why)
-{
-    if (out->optional.peer_tls && !is_set(out->cluster_key_file) && !is_set(out->peer_cert))
-        return reject(why,
-                      "optional names peer-tls: add cluster-key-file or peer-cert, or remove it");
-    if (out->optional.client_tls && !is_set(out->tls_cert))
-        return reject(why, "optional names client-tls: add tls-cert and tls-key, or remove it");
-    if (out->optional.auth && !out->auth)
-        return reject(why, "optional names auth: add the option auth, or remove it");
     return true;
 }
 
@@ -456,7 +441,7 @@ static bool check_together(struct options *out, struct error_text *why)
     if (out->raft_listen[0] == '\0')
         memcpy(out->raft_listen, out->raft_addr, sizeof out->raft_listen);
     if (!check_listeners(out, why) || !check_bootstrap(out, why) || !check_tls(out, why) ||
-        !check_optional(out, why) || !check_effect(out, why))
+        !check_effect(out, why))
         return false;
     return remove_self_from_peers(out, why);
 }

@@ -1,6 +1,7 @@
 /* restore_running.c - receives a backup beside a waiting node, and borrows its data directory. */
 #include <tools/recovery/restore_running.h>
 
+#include <auth/protection_rules.h>
 #include <backup/backup_file.h>
 #include <base/config/command_line.h>
 #include <base/err.h>
@@ -9,7 +10,6 @@
 #include <base/panic.h>
 #include <server/directory/protections.h>
 #include <server/options/options.h>
-#include <statemachine/statemachine.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/datadir/handover_request.h>
 
@@ -124,13 +124,12 @@ int restore_running_take_directory(const char *path, const struct backup_file *b
     if (directory_check_waiting(path, &why) != OK || handover_request(path, &node, &why) != OK)
         return usage_error("%s" UNCHANGED, why.text);
     /* Such a node would refuse to start on the restored data. */
-    uint64_t lacking = protections_lacking(node.protections, protections_of_state(backup->sm));
-    if (lacking != 0)
+    const struct protection_rule *rule =
+        protection_refusal(protections_of_data(node.protections, protections_of_state(backup->sm)));
+    if (rule != NULL)
         return usage_error("this backup comes from a cluster that requires authentication: start "
                            "the nodes with %s" UNCHANGED,
-                           (lacking & PROTECTED_BY_AUTH) != 0          ? "--auth"
-                           : (lacking & PROTECTED_BY_CLIENT_CERT) != 0 ? "--tls-client-required"
-                                                                       : "--cluster-key-file");
+                           rule->advice);
     memcpy(options->raft_addr, node.raft_addr, sizeof options->raft_addr);
     options->state_map_bytes = node.state_map_bytes;
     options->peers.n = 0;

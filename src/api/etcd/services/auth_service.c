@@ -13,9 +13,11 @@
 #include <api/etcd/message.h>
 #include <api/etcd/rpc.h>
 #include <api/etcd/services/services.h>
+#include <api/rest/admin/member_lookup.h>
 #include <api/security/password_hasher.h>
 #include <auth/auth.h>
 #include <auth/role_edits.h>
+#include <auth/stance.h>
 #include <base/err.h>
 #include <base/error_text.h>
 #include <base/limits.h>
@@ -23,7 +25,6 @@
 #include <http/grpc.h>
 #include <node/node.h>
 #include <node/op.h>
-#include <peer/peer.h>
 #include <wire/command/command_auth.h>
 
 #include <string.h>
@@ -113,34 +114,19 @@ static void on_disabled(struct call *call)
         on_changed(call);
 }
 
-static const char *find_by_stance(const struct node_cluster *cluster, enum auth_stance stance)
-{
-    for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++)
-        if (!at->witness && at->auth_stance == stance)
-            return at->name[0] != '\0' ? at->name : at->raft_addr;
-    return NULL;
-}
-
-/* Only `auth enable` lets members with and without --auth work together (enum auth_stance).
- * Returns false, with a message in `why`, unless the members are known to agree. */
+/* Only `auth enable` lets members with and without --auth work together.  Returns false, with a
+ * message in `why`, unless the members are known to agree. */
 static bool check_stances(const struct node_cluster *cluster, struct error_text *why)
 {
-    const char *with_flag = find_by_stance(cluster, AUTH_STANCE_REQUIRED);
-    const char *without_flag = find_by_stance(cluster, AUTH_STANCE_OPEN);
-    const char *unknown = find_by_stance(cluster, AUTH_STANCE_UNKNOWN);
-    if (with_flag != NULL && without_flag != NULL)
-        error_text_set(why,
-                       "%s requires a credential, and %s would serve its data to everyone: restart "
-                       "%s without --auth and --tls-client-required, and repeat this command",
-                       with_flag, without_flag, with_flag);
-    else if (unknown != NULL)
-        error_text_set(why,
-                       "%s has not connected to this node, and may differ from it in --auth: start "
-                       "or remove that member, and repeat this command",
-                       unknown);
-    else
-        return true;
-    return false;
+    if (member_flags_conflict(cluster, why))
+        return reject(why, "%s, and repeat this command", why->text);
+    for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++)
+        if (!at->witness && at->auth_stance == STANCE_UNKNOWN)
+            return reject(why,
+                          "%s has not connected to this node, and may differ from it in --auth: "
+                          "start or remove that member, and repeat this command",
+                          at->name[0] != '\0' ? at->name : at->raft_addr);
+    return true;
 }
 
 static void disable(struct call *call)

@@ -14,6 +14,7 @@
 #include <api/rest/admin/handlers.h>
 #include <api/rest/admin/member_lookup.h>
 #include <api/rest/json_reader.h>
+#include <auth/protection_rules.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
@@ -411,23 +412,23 @@ static bool stance_matches(const struct call *call, struct problem *problem)
 {
     const struct node_cluster *cluster = call->op.cluster;
     enum auth_stance theirs = auth_stance_of(call->http);
-    if (!call->from_node || !call->node_status.witness || theirs == AUTH_STANCE_UNSTATED)
+    if (!call->from_node || !call->node_status.witness)
         return true;
-    bool is_open = theirs == AUTH_STANCE_OPEN;
-    const struct node_member *opposed = NULL;
+    struct error_text why = { "" };
     for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++) {
-        if (at->auth_stance == theirs)
+        /* A dead member may have had other flags than the cluster has now. */
+        if (!at->witness && at->auth_stance == theirs)
             return true;
-        if (at->auth_stance == (is_open ? AUTH_STANCE_REQUIRED : AUTH_STANCE_OPEN))
-            opposed = at;
+        const struct protection_rule *rule =
+            protection_refusal(protection_of_peer(at->auth_stance, theirs));
+        if (rule != NULL)
+            protection_explain(rule, &(struct protection_names){ .raft_addr = at->raft_addr },
+                               &why);
     }
-    return opposed == NULL ||
+    return why.text[0] == '\0' ||
            problem_set(problem, ERR_BAD_REQUEST,
-                       "give --auth to all nodes or to none, or else --tls-client-required; after "
-                       "etcdctl auth enable, name that node in --join instead of the witness",
-                       "the node at %.80s %s", opposed->raft_addr,
-                       is_open ? "requires authentication of clients"
-                               : "serves clients without authentication");
+                       "after etcdctl auth enable, name that node in --join instead of the witness",
+                       "%.500s", why.text);
 }
 
 /* Submits the change if the request is `good`.  Otherwise fails with `problem`, unless this node's
@@ -558,8 +559,13 @@ void members_leader(struct call *call)
 
 static void finalize(struct call *call)
 {
+    struct error_text why;
     call_member_change(call)->type = MEMBER_FINALIZE;
-    call_submit_member_change(call, on_changed);
+    if (!call->node_status.auth_enabled && member_flags_conflict(call->op.cluster, &why))
+        call_fail_outcome(call, OUTCOME_NOT_APPLIED, ERR_MEMBER_OUTDATED,
+                          "these members would refuse each other after the upgrade", why.text);
+    else
+        call_submit_member_change(call, on_changed);
 }
 
 void members_finalize(struct call *call)

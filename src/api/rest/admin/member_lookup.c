@@ -6,6 +6,8 @@
 #include <api/rest/admin/member_lookup.h>
 
 #include <api/monitoring/node_info.h>
+#include <auth/protection_rules.h>
+#include <auth/stance.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/limits.h>
@@ -98,4 +100,35 @@ bool member_lookup(const struct node_cluster *cluster, const struct member_query
         return refuse_ambiguous(&matches, query->text, problem);
     *out = matches.at[0]->id;
     return true;
+}
+
+static const char *name_or_address(const struct node_member *member)
+{
+    return member->name[0] != '\0' ? member->name : member->raft_addr;
+}
+
+bool member_flags_conflict(const struct node_cluster *cluster, struct error_text *why)
+{
+    const struct node_member *end = cluster->at + cluster->n;
+    for (const struct node_member *strict = cluster->at; strict < end; strict++) {
+        for (const struct node_member *lax = cluster->at; lax < end; lax++) {
+            bool is_open = (lax->auth_stance & STANCE_OPEN) != 0;
+            if ((strict->auth_stance & (is_open ? STANCE_LOGIN : STANCE_ROLES)) == 0 ||
+                !protection_refusal(protection_of_peer(strict->auth_stance, lax->auth_stance)))
+                continue;
+            const char *first = name_or_address(strict), *second = name_or_address(lax);
+            if (is_open)
+                error_text_set(why,
+                               "%s requires a credential, and %s would serve its data to everyone: "
+                               "restart %s without --auth and --tls-client-required",
+                               first, second, first);
+            else
+                error_text_set(why,
+                               "%s limits each client to its roles, and %s would not: restart %s "
+                               "with --auth",
+                               first, second, second);
+            return true;
+        }
+    }
+    return false;
 }

@@ -3,6 +3,7 @@
 #define API_REST_ADMIN_MEMBER_LOOKUP_H
 
 #include <api/problem.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <node/node.h>
 #include <raft/raft.h>
@@ -27,5 +28,9 @@ struct member_query {
  * has it, because it may belong to a member that has left. */
 bool member_lookup(const struct node_cluster *cluster, const struct member_query *query,
                    raft_id *out, struct problem *problem);
+
+/* Returns true if two members would refuse each other for their flags (protection_rules.h), once
+ * neither `etcdctl auth enable` nor an unfinished upgrade excuses that.  `why` then names them. */
+bool member_flags_conflict(const struct node_cluster *cluster, struct error_text *why);
 
 #endif
