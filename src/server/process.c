@@ -11,6 +11,7 @@
 #include <api/api.h>
 #include <auth/auth.h>
 #include <auth/protection_rules.h>
+#include <auth/stance.h>
 #include <base/blob.h>
 #include <base/config/command_line.h>
 #include <base/config/paths.h>
@@ -623,6 +624,7 @@ static int open_api(struct process *process)
         .allow_origins = options->allow_origins,
         .admission = process->admission,
         .auth_is_optional = options->optional.auth,
+        .protections = protections_of_flags(options),
         .open_discovery = options->open_discovery,
         .redirect = options->redirect,
         .connections_max = process->descriptors.clients,

@@ -404,6 +404,30 @@ class Peers(Protections):
         wait_members(cluster, ["node1", "second"])
         self.assertIn("holdfast keygen cluster.key", self.check(node, *self.required, "--peers=").stderr)
 
+    def test_auth_enable_without_a_cluster_key_keeps_the_members_and_admits_no_new_one(self):
+        cluster = self.prepare(2)
+        for node in cluster.nodes:
+            node.start()
+        leader = cluster.wait_ready()
+        cluster.nodes.append(Joiner(cluster, "witness", "--witness").start())
+        wait_members(cluster, ["node1", "node2", "witness"])
+        add_user(leader, b"root")
+        call(leader, "AuthEnable")
+        for member in cluster.nodes:
+            status, said = failed_start(*self.joiner_at(cluster, member).flags(), "--insecure")
+            self.assertEqual(status, 2, said)
+            self.assertIn("holdfast keygen cluster.key", said)
+        for node in cluster.nodes[:2]:
+            node.stop()
+            node.start(self.auth[1])
+        wait_members(cluster, ["node1", "node2", "witness"])
+        self.assertIn("no node can join", self.check(leader).stdout)
+        leader.stop()
+        leader.start(self.auth[1], "--insecure")
+        cluster.wait_ready()
+        cluster.nodes.append(self.joiner_at(cluster, leader).start(self.auth[1]))
+        wait_members(cluster, ["node1", "node2", "witness", "new"])
+
     def test_auth_without_a_cluster_key_does_not_start_if_it_needs_peers(self):
         cluster = self.prepare(1)
         node = cluster.nodes[0]

@@ -14,7 +14,9 @@
 #include <api/rest/admin/handlers.h>
 #include <api/rest/admin/member_lookup.h>
 #include <api/rest/json_reader.h>
+#include <auth/auth.h>
 #include <auth/protection_rules.h>
+#include <auth/stance.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
@@ -431,13 +433,41 @@ static bool stance_matches(const struct call *call, struct problem *problem)
                        "%.500s", why.text);
 }
 
+/* Returns the rule that refuses a joining node if `etcdctl auth enable` is in force, or NULL. */
+static const struct protection_rule *rule_after_auth_enable(const struct call *call)
+{
+    uint64_t facts = call->worker->api->config.protections | AT_JOIN | STANCE_WAIVED;
+    return call->from_node ? protection_refusal(facts) : NULL;
+}
+
+static void on_unchecked_join(struct call *call)
+{
+    call->op.credential.kind = CREDENTIAL_NODE;
+    if (call->op.err != ERR_UNAUTHENTICATED) {
+        on_changed(call);
+        return;
+    }
+    const struct protection_rule *rule = rule_after_auth_enable(call);
+    call_fail_outcome(call, OUTCOME_NOT_APPLIED, ERR_BAD_REQUEST, "", rule->text);
+}
+
+/* A witness or a lagging member does not know of `etcdctl auth enable`.  So a join that nobody has
+ * authenticated goes to the leader like an anonymous client's request, and the leader decides. */
+static void submit(struct call *call)
+{
+    bool is_unchecked = rule_after_auth_enable(call) != NULL;
+    if (is_unchecked)
+        call->op.credential.kind = CREDENTIAL_UNCHECKED;
+    call_submit_member_change(call, is_unchecked ? on_unchecked_join : on_changed);
+}
+
 /* Submits the change if the request is `good`.  Otherwise fails with `problem`, unless this node's
  * list of members may be outdated: then the node catches up, and the handler runs again. */
 static void submit_or_fail(struct call *call, bool good, const struct problem *problem)
 {
     bool has_caught_up = call->op.type == OP_BARRIER;
     if (good)
-        call_submit_member_change(call, on_changed);
+        submit(call);
     else if (has_caught_up && call->op.err != OK)
         call_fail_op(call);
     else if (!has_caught_up && (problem->err == ERR_NO_MEMBER || problem->err == ERR_MEMBER_EXISTS))
