@@ -9,6 +9,7 @@
 #include <base/blob.h>
 #include <base/config/paths.h>
 #include <base/config/settings.h>
+#include <base/config/variables.h>
 #include <base/encoding/text.h>
 #include <base/os/address.h>
 #include <base/os/cgroup.h>
@@ -26,8 +27,6 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#define VARIABLE_PREFIX "HOLDFAST_"
 
 static bool is_set(const char *text)
 {
@@ -176,21 +175,12 @@ void options_add_lines(const struct options *options, struct error_text *why)
 
 /* ---- the environment */
 
-enum { VARIABLE_MAX = 64 };
-
-static void variable_of(const struct flag *flag, char out[VARIABLE_MAX])
-{
-    snprintf(out, VARIABLE_MAX, VARIABLE_PREFIX "%s", flag->name);
-    for (char *c = out; *c != '\0'; c++)
-        *c = *c == '-' ? '_' : (char)toupper((unsigned char)*c);
-}
-
 /* Docker's --env-file passes quotes and comments on, and systemd's EnvironmentFile a comment at the
  * end of a line. */
 static bool set_from_variable(struct options *out, const struct flag *flag, struct error_text *why)
 {
     char variable[VARIABLE_MAX];
-    variable_of(flag, variable);
+    variables_name_of(flag, variable);
     const char *text = getenv(variable);
     if (text == NULL)
         return true;
@@ -203,50 +193,12 @@ static bool set_from_variable(struct options *out, const struct flag *flag, stru
     return false;
 }
 
-/* Returns the option that the variable `entry` names in another spelling, with one wrong letter, or
- * with an ending such as _FILE.  Short names are too close to other words for the second. */
-static const struct flag *find_meant(const char *entry)
-{
-    enum { LONG_NAME_MIN = 6 };
-    const struct flag *found = find_in_any_spelling(entry);
-    struct slice name = slice_of(entry, strcspn(entry, "="));
-    for (const struct flag *flag = options_table; found == NULL && flag->name != NULL; flag++) {
-        char variable[VARIABLE_MAX], ending[VARIABLE_MAX] = "";
-        variable_of(flag, variable);
-        size_t size = strlen(variable);
-        if (slice_has_prefix(name, slice_text(variable)))
-            text_copy(ending, sizeof ending, slice_of(entry + size, name.size - size));
-        if (flags_list_has("_FILE _PATH _ENABLED", ending) ||
-            (strlen(flag->name) >= LONG_NAME_MIN && text_distance(name, slice_text(variable)) == 1))
-            found = flag;
-    }
-    return found;
-}
-
-/* Refuses a variable such as HOLDFAST_DATADIR.  Other unknown names may belong to our clients, or
- * come from Kubernetes, which defines variables for a Service named holdfast. */
-static bool check_variable_names(struct error_text *why)
-{
-    for (char **entry = environ; *entry != NULL; entry++) {
-        char variable[VARIABLE_MAX];
-        bool is_ours = strncasecmp(*entry, VARIABLE_PREFIX, strlen(VARIABLE_PREFIX)) == 0;
-        const struct flag *flag = is_ours ? find_meant(*entry) : NULL;
-        if (flag == NULL)
-            continue;
-        variable_of(flag, variable);
-        if (getenv(variable) == NULL)
-            return reject(why, "the variable %.*s has no effect: name it %s",
-                          (int)strcspn(*entry, "="), *entry, variable);
-    }
-    return true;
-}
-
 static bool set_from_environment(struct options *out, struct error_text *why)
 {
     for (const struct flag *flag = options_table; flag->name != NULL; flag++)
         if (!set_from_variable(out, flag, why))
             return false;
-    return check_variable_names(why);
+    return variables_check_names(options_table, why);
 }
 
 /* ---- checking and merging the sources */
