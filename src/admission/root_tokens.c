@@ -36,7 +36,8 @@ static bool add_line(struct slice line, const char *path, size_t number, struct 
     const char *text = line.data;
     struct credential credential;
     if (out->n == ROOT_TOKENS_MAX)
-        return reject(why, "%.300s contains more than %d tokens", path, ROOT_TOKENS_MAX);
+        return reject(why, "%.300s:%zu: the file contains more than %d tokens", path, number,
+                      ROOT_TOKENS_MAX);
     for (size_t i = 0; i < line.size; i++)
         if (text[i] <= ' ' || text[i] > '~')
             return reject(why,
@@ -49,9 +50,9 @@ static bool add_line(struct slice line, const char *path, size_t number, struct 
                       path, number, CREDENTIAL_SECRET_MIN, CREDENTIAL_SECRET_MAX, line.size);
     if (credential_is_token(line, &credential))
         return reject(why,
-                      "%.300s contains a token issued by the cluster; to make one for root: "
+                      "%.300s:%zu: this is a token issued by the cluster; to make one for root: "
                       "holdfast keygen",
-                      path);
+                      path, number);
     credential_digest(line, out->at[out->n++]);
     return true;
 }

@@ -272,8 +272,10 @@ static int open_lmdb(struct process *process, struct storage_options *options)
     options->log_map_bytes = process->options.log_map_bytes;
     options->state_map_bytes = process->options.state_map_bytes;
     process->check = server_watch_damage(process);
-    if (storage_check_maps(options, &why) != OK)
+    if (storage_check_maps(options, &why) != OK) {
+        options_add_lines(&process->options, &why);
         return refuse_start(why.text);
+    }
     /* A full check of the files can take a long time.  Meanwhile, a temporary thread stands in for
      * the node: it answers health probes, and pings systemd's watchdog. */
     struct stand_in *stand_in = NULL;
@@ -292,6 +294,8 @@ static int open_lmdb(struct process *process, struct storage_options *options)
     if (err == OK)
         err = snapshot_lmdb_open(process->directory, process->state, options, &process->snapshots,
                                  &why);
+    if (err != OK && err != ERR_CORRUPT)
+        options_add_lines(&process->options, &why);
     return err == OK ? EXIT_STATUS_OK : refuse_start_for(err, why.text);
 }
 
@@ -736,8 +740,10 @@ static int open_all(struct process *process)
     if (process->stopped_early)
         return EXIT_STATUS_OK;
     enum err err = server_check_addresses(process, &why);
-    if (err != OK)
+    if (err != OK) {
+        options_add_lines(&process->options, &why);
         return err == ERR_IO ? refuse_start(why.text) : postpone_start(why.text);
+    }
     static int (*const steps[])(struct process *) = {
         find_cluster,
         check_former_data,
@@ -980,9 +986,11 @@ int server_command(int argc, char **argv)
             process->after_stop = AFTER_STOP_RELEASE;
         else
             err = server_find_identity(process, &why);
-        if (err != OK)
+        if (err != OK) {
+            options_add_lines(&process->options, &why);
             status =
                 err == ERR_NOT_FOUND ? postpone_start(why.text) : refuse_start_for(err, why.text);
+        }
     }
     if (status == COMMAND_CONTINUE) {
         log_start_thread();

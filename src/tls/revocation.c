@@ -8,6 +8,7 @@
 #include <tls/revocation.h>
 
 #include <base/panic.h>
+#include <tls/x509_files.h>
 
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
@@ -294,7 +295,8 @@ bool revocation_check(const STACK_OF(X509_CRL) *lists, const STACK_OF(X509) *aut
         const char *fault = fault_of(list, lists, authorities);
         char issuer[200];
         X509_NAME_oneline(X509_CRL_get_issuer(list), issuer, sizeof issuer);
-        ok = fault == NULL || reject(why, "%.300s: the list of %s %s", path, issuer, fault);
+        ok = fault == NULL || reject(why, "%.300s:%zu: the list of %s %s", path,
+                                     x509_line_of_list(list), issuer, fault);
     }
     ERR_clear_error();
     return ok;

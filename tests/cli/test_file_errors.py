@@ -106,6 +106,16 @@ class FileErrors(SharedCluster):
                     flags = [f"--{each}={path}" for each, path in (files | {flag: "bad"}).items()]
                     self.assertRegex(self.refusal("shell", *flags, input=""), "bad:3: this .* is damaged")
 
+    def test_settings_that_a_node_refuses_as_it_starts(self):
+        http, raft = (f"127.0.0.1:{self.cluster.ports.take()}" for _ in range(2))
+        for name, value in ("http-addr", self.cluster.nodes[0].http_addr), ("data-dir", "conf/data"):
+            self.write("conf", f"http-addr = {http}\nraft-addr = {raft}\n{name} = {value}\n")
+            self.assertIn(f"conf:3 ({name}): ", self.refusal("server", "--config=conf"))
+
+    def test_too_many_root_tokens(self):
+        self.write("roots", "# note\n" + "".join(f"{number:032}\n" for number in range(100)))
+        self.assertRegex(self.refusal("server", "--check", "--auth", "--root-token-file=roots"), r"roots:\d+: ")
+
     def test_keys_of_a_node(self):
         self.make_certificates()
         check = "server", "--check", "--tls-cert=client.crt", "--tls-key=bad"

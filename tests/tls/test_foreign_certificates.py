@@ -322,6 +322,11 @@ class ForeignCertificates(unittest.TestCase):
             with self.subTest(name):
                 self.assert_refused("add its base list", crl=complete + delta)
 
+    def test_a_refused_list_is_named_by_its_line(self):
+        before = b"# note\n" + self.revoke("root")
+        crl = before + self.revoke("issuing", "thief", extensions="2.5.29.27=critical,DER:020101")
+        self.assert_refused(f":{len(before.splitlines()) + 1}: the list of", crl=crl)
+
     def test_an_issuing_authority_is_a_trust_anchor(self):
         self.assert_admits("cousin")
         for anchor in "issuing", "middle":
