@@ -633,6 +633,9 @@ static int open_api(struct process *process)
         .redirect = options->redirect,
         .connections_max = process->descriptors.clients,
         .request_size_max = (uint32_t)options->request_size_max,
+        .is_root_token_alone = options->root_token_file[0] != '\0' && !options->auth &&
+                               !options->tls_client_required && !options->optional.auth &&
+                               !options->insecure,
         .now_ms = clocks.now_ms,
         .now_us = clocks.now_us,
         .wall_ms = clocks.wall_ms,

@@ -6,6 +6,7 @@ import ssl
 import subprocess
 import unittest
 
+from support.auth import root_file
 from support.cluster import PATIENT, STABLE_LEADER, Cluster, main, metrics, series, wait_for
 from support.commands import backup, doctor_problems, restore, run
 from support.follower import Follower
@@ -64,6 +65,15 @@ class Options(unittest.TestCase):
             follower.stop()
             follower.start("--quota=64MiB")
             wait_for("doctor warns", lambda: "--quota is" in doctor_problems(leader, "warning"))
+
+    def test_a_root_token_without_a_login_is_a_problem_unless_that_is_meant(self):
+        with Cluster(1, environment=PATIENT) as cluster:
+            node = cluster.wait_ready()
+            for flags in [], ["--insecure"], ["--auth", "--optional=auth", "--insecure"]:
+                node.stop()
+                node.start(f"--root-token-file={root_file(cluster)}", *flags)
+                cluster.wait_ready()
+                self.assertEqual("has a root token, but requires no login" in doctor_problems(node), not flags)
 
 
 class Certificates(unittest.TestCase):
