@@ -267,8 +267,7 @@ void kv_touch(struct call *call)
 
 /* ---- DELETE */
 
-/* An empty prefix is usually a variable that was not set.  The confirmation is a header, because
- * nodes of 0.2.0 refuse an unknown parameter or member, and a client cannot choose its node. */
+/* An empty prefix is usually a variable that was not set. */
 bool kv_check_all_keys(const struct call *call, const struct kv_op *ops, size_t n,
                        struct problem *problem)
 {

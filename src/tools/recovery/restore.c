@@ -215,8 +215,6 @@ static void print_version(uint16_t version)
     printf("The data has cluster version %u.  The new cluster takes the highest version that all\n"
            "its first nodes support, and older releases then cannot run it.\n",
            version);
-    if (!version_rules(version)->jump_spares_own_leases)
-        puts("If one of those nodes runs 0.2.0, each key gets its time to live again in full.");
 }
 
 static void print_restored(const struct restore *restore, const char *path)
