@@ -258,4 +258,4 @@ spec:
           volumes:
             - name: backups
               persistentVolumeClaim: { claimName: holdfast-backups }
-# Do not edit: scripts/render-manifest makes this file from the chart.  Checksum: b51fdfbb462a57bd
+# Do not edit: scripts/render-manifest makes this file from the chart.  Checksum: d40cf60ef84b1e97
