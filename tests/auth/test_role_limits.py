@@ -188,7 +188,11 @@ class Limits(unittest.TestCase):
         self.assertEqual((renew(), check()), (lock["token"], 1))
         attach(256, 257)
         self.assertEqual((renew(), check()), (None, 1))
-        for other in "prefix=a/&limit=1&keys_only=1", f"prefix={lock['key']}&limit=1", f"prefix={lock['key']}&keys_only=1":
+        for other in (
+            "prefix=a/&limit=1&keys_only=1",
+            f"prefix={lock['key']}&limit=1",
+            f"prefix={lock['key']}&keys_only=1",
+        ):
             self.assertEqual(check(other), 429)
         expect_status(ask(self.node, "DELETE", f"/kv/{lock['key']}"), 200)
         self.assertEqual((renew(), check()), (None, 0))

@@ -35,7 +35,10 @@ OPTIONS = re.findall(r'(?m)^    \{ "([a-z0-9-]+)"', pathlib.Path(TOP, "src/serve
 ALLOWED = {"HOLDFAST_" + name.upper().replace("-", "_"): "1" for name in [*OTHERS, *OPTIONS, ""]}
 # Each scene has variables, and the message of their refusal, or None.
 SCENES = [
-    *(({name: "x"}, f"the variable {name} has no effect: name it HOLDFAST_{meant}") for name, meant in MISSPELT.items()),
+    *(
+        ({name: "x"}, f"the variable {name} has no effect: name it HOLDFAST_{meant}")
+        for name, meant in MISSPELT.items()
+    ),
     (ALLOWED, None),
     ({"HOLDFAST_ENDPOINT": "x", "HOLDFAST_ENDPOINTS": "localhost"}, None),
 ]

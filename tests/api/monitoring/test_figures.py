@@ -63,7 +63,7 @@ def batch(**operation: str) -> tuple[Send, ...]:
     )
 
 
-def table(lease: str) -> dict[str, tuple[Figures, *tuple[Send, ...]]]:
+def table(lease):
     return {
         "a put": (WRITE, *put("a/k")),
         "a get": (READ, *get("a/k")),
@@ -71,7 +71,10 @@ def table(lease: str) -> dict[str, tuple[Figures, *tuple[Send, ...]]]:
         "a list": (READ, rest("GET", "/kv?prefix=a/"), *etcd("Range", key=b"a/", range_end=b"a0")),
         "a batch that writes": (WRITE, *batch(type="set", key="a/k", value="1")),
         "a batch that only reads": (READ, *batch(type="get", key="a/k")),
-        "a batch that only lists": (READ, *etcd("Txn", success=[{"request_range": {"key": b"a/", "range_end": b"a0"}}])),
+        "a batch that only lists": (
+            READ,
+            *etcd("Txn", success=[{"request_range": {"key": b"a/", "range_end": b"a0"}}]),
+        ),
         "a dry run": (READ, rest("POST", "/revert", {"prefix": "a/", "to": "1", "dry_run": True})),
         "an unmet condition": (
             WRITE,
@@ -87,11 +90,20 @@ def table(lease: str) -> dict[str, tuple[Figures, *tuple[Send, ...]]]:
             rest("GET", "/watch?key=b/k"),
             *etcd("Watch", create_request={"key": b"b/k"}),
         ),
-        "an invalid request": (FAILED, rest("PUT", "/kv/a/k", {}), *etcd("Put", key=b"a/k", value=b"1", ignore_value=True)),
+        "an invalid request": (
+            FAILED,
+            rest("PUT", "/kv/a/k", {}),
+            *etcd("Put", key=b"a/k", value=b"1", ignore_value=True),
+        ),
         "a timeout": (FAILED, rest("GET", "/kv/a/k?min_revision=1000000&timeout=20ms")),
         "a watch": (NEITHER, rest("GET", "/watch?key=a/k&wait=1ms"), *etcd("Watch", create_request={"key": b"a/k"})),
         "a renewal": (NEITHER, rest("POST", f"/leases/{lease}/keepalive"), *etcd("LeaseKeepAlive", ID=int(lease, 16))),
-        "a lock": (WRITE, rest("POST", "/locks/a/1?ttl=1h"), etcd("Lock", name=b"a/2")[0], etcd("Lock", name=b"a/3")[1]),
+        "a lock": (
+            WRITE,
+            rest("POST", "/locks/a/1?ttl=1h"),
+            etcd("Lock", name=b"a/2")[0],
+            etcd("Lock", name=b"a/3")[1],
+        ),
         "a held lock": (WRITE, rest("POST", "/locks/a/held?ttl=1h"), rest("POST", "/locks/a/held?ttl=1h&wait=100ms")),
         "a poll that still waits": (NEITHER, rest("POST", "/locks/a/held?ttl=1h&wait=50s&poll=100ms")),
         "a look at what is allowed": (NEITHER, rest("GET", "/cluster/stats/clients")),

@@ -52,7 +52,9 @@ def renew(node, lease, timeout=LONG):
 
 class LargeWrites(unittest.TestCase):
     def setUp(self):
-        self.cluster = self.enterContext(ChaosCluster(3, "--write-buffer=8MiB", "--max-timeout=1h", environment=PATIENT))
+        self.cluster = self.enterContext(
+            ChaosCluster(3, "--write-buffer=8MiB", "--max-timeout=1h", environment=PATIENT)
+        )
         self.nodes = settle(self.cluster)
         self.leader = self.nodes[0]
         self.pool = self.enterContext(ThreadPoolExecutor())
