@@ -22,7 +22,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-enum { SECOND_MS = 1000, SPARE_RENEWALS_MIN = 100, RENEWAL_BYTES_MAX = 256 };
+enum { SECOND_MS = 1000, SPARE_REQUESTS_MIN = 100, SPARE_BYTES_MAX = 256 };
 
 struct client {
     RB_ENTRY(client) link;
@@ -32,7 +32,7 @@ struct client {
 };
 
 struct group {
-    struct rate_limiter *own[AUTH_RATES], *shared[AUTH_RATES], *renewals;
+    struct rate_limiter *own[AUTH_RATES], *shared[AUTH_RATES], *spare;
 };
 
 struct client_rates {
@@ -57,7 +57,7 @@ struct meter {
 };
 
 struct meters {
-    struct meter own[AUTH_RATES], shared[AUTH_RATES], renewals;
+    struct meter own[AUTH_RATES], shared[AUTH_RATES], spare;
 };
 
 /* ---- the limits */
@@ -92,7 +92,7 @@ static void group_init(struct group *group)
         group->own[rate] = rate_limiter_new(SECOND_MS, SENDERS_MAX);
         group->shared[rate] = rate_limiter_new(SECOND_MS, 1);
     }
-    group->renewals = rate_limiter_new(SECOND_MS, SENDERS_MAX);
+    group->spare = rate_limiter_new(SECOND_MS, SENDERS_MAX);
 }
 
 static void group_fini(struct group *group)
@@ -101,7 +101,7 @@ static void group_fini(struct group *group)
         rate_limiter_free(group->own[rate]);
         rate_limiter_free(group->shared[rate]);
     }
-    rate_limiter_free(group->renewals);
+    rate_limiter_free(group->spare);
 }
 
 struct client_rates *client_rates_new(void)
@@ -232,9 +232,9 @@ static bool lock_meters(struct client_rates *rates, uint64_t client_key, struct 
     }
     const struct meter *requests = &out->own[RATE_REQUESTS];
     uint64_t limit = requests->limit != 0 ? requests->limit : rates->shared[RATE_REQUESTS];
-    out->renewals = (struct meter){ .limiter = group->renewals,
-                                    .key = requests->key,
-                                    .limit = limit != 0 ? MAX(limit, SPARE_RENEWALS_MIN) : 0 };
+    out->spare = (struct meter){ .limiter = group->spare,
+                                 .key = requests->key,
+                                 .limit = limit != 0 ? MAX(limit, SPARE_REQUESTS_MIN) : 0 };
     return true;
 }
 
@@ -315,15 +315,16 @@ uint64_t client_rates_admit(struct client_rates *rates, uint64_t client_key, uin
     return wait_ms;
 }
 
-bool client_rates_admit_renewal(struct client_rates *rates, uint64_t client_key, uint64_t bytes,
-                                uint64_t now_ms)
+bool client_rates_admit_spare(struct client_rates *rates, uint64_t client_key, enum spare spare,
+                              uint64_t bytes, uint64_t now_ms)
 {
     struct meters meters;
     if (!lock_meters(rates, client_key, &meters))
         return true;
-    bool is_admitted = bytes <= RENEWAL_BYTES_MAX && wait_ms_of(&meters.renewals, 0, now_ms) == 0;
+    meters.spare.key ^= spare; /* Each allowance has its own bucket. */
+    bool is_admitted = bytes <= SPARE_BYTES_MAX && wait_ms_of(&meters.spare, 0, now_ms) == 0;
     if (is_admitted)
-        charge(&meters.renewals, 1, now_ms);
+        charge(&meters.spare, 1, now_ms);
     pthread_mutex_unlock(&rates->mutex);
     return is_admitted;
 }

@@ -38,11 +38,13 @@ struct budget_teams client_rates_teams(struct client_rates *rates);
  * *met: the client's own if it has exceeded a shared one too. */
 uint64_t client_rates_admit(struct client_rates *rates, uint64_t client_key, uint64_t bytes,
                             uint64_t now_ms, struct limit_name *met);
-/* Gives the renewal of a lease a second chance after client_rates_admit has refused it, so that a
- * client at its limit keeps its locks.  Returns true if the renewal is admitted.  Renewals have a
- * spare allowance: the limit on requests again, if there is one, and at least 100 per second. */
-bool client_rates_admit_renewal(struct client_rates *rates, uint64_t client_key, uint64_t bytes,
-                                uint64_t now_ms);
+/* So that a client at its limit keeps and frees its locks, it has two spare allowances: one for
+ * renewals, and one for releases, a waiter's polls and checks of a lock's key.  Each is the limit
+ * on requests again, if there is one, and at least 100 per second. */
+enum spare { SPARE_RENEWAL, SPARE_OTHER };
+/* Returns true if a small request that client_rates_admit has refused is admitted after all. */
+bool client_rates_admit_spare(struct client_rates *rates, uint64_t client_key, enum spare spare,
+                              uint64_t bytes, uint64_t now_ms);
 /* Counts more bytes for an admitted request, such as its response, or the stored values that it
  * copies.  The client's later requests may have to wait as a result. */
 void client_rates_charge(struct client_rates *rates, uint64_t client_key, uint64_t bytes,

@@ -159,36 +159,48 @@ static void count_rate_refusal(struct call *call)
     overload_record(OVERLOAD_RATE);
 }
 
-static bool renews_lease(const struct route *route)
+static bool has_route(const struct call *call, const char *label)
 {
-    return route != NULL && (strcmp(route->label, "POST /leases/{lease}/keepalive") == 0 ||
-                             strcmp(route->label, "etcdserverpb.Lease/LeaseKeepAlive") == 0);
+    return call->route != NULL && strcmp(call->route->label, label) == 0;
 }
 
 /* A holder reads its lock's key like this if a keepalive has not confirmed the key. */
 static bool checks_lock_key(const struct call *call)
 {
+    static const char *const known[] = { "prefix",   "limit",       "keys_only", "timeout",
+                                         "redirect", "consistency", NULL };
     struct slice value;
-    return call->route != NULL && strcmp(call->route->label, "GET /kv") == 0 &&
-           http_request_query(call->http, "prefix", &value) && lock_key_is_unambiguous(value) &&
+    return has_route(call, "GET /kv") && http_request_query(call->http, "prefix", &value) &&
+           lock_key_has_record(value) && http_request_unknown_query(call->http, known) == NULL &&
            http_request_query_has(call->http, "limit", "1") &&
            (http_request_query_has(call->http, "keys_only", "true") ||
             http_request_query_has(call->http, "keys_only", "1"));
 }
 
+/* Gives a request that keeps or frees a lock, or a place in its queue, a second chance.  A lock's
+ * name may be long, so only the body of a request that has it in its target must be small. */
+static bool is_spared(const struct call *call, size_t bytes, uint64_t now_ms)
+{
+    enum spare spare = SPARE_OTHER;
+    bool is_later_poll = has_route(call, "POST /locks/{lock}") &&
+                         http_request_query(call->http, "resume", &(struct slice){ 0 });
+    if (has_route(call, "POST /leases/{lease}/keepalive") ||
+        has_route(call, "etcdserverpb.Lease/LeaseKeepAlive"))
+        spare = SPARE_RENEWAL;
+    else if (is_later_poll || checks_lock_key(call) || has_route(call, "DELETE /locks/{lock}"))
+        bytes = http_request_body(call->http).size;
+    else if (!has_route(call, "DELETE /leases/{lease}") &&
+             !has_route(call, "etcdserverpb.Lease/LeaseRevoke"))
+        return false;
+    return client_rates_admit_spare(call_rates(call), call->client_key, spare, bytes, now_ms);
+}
+
 uint64_t call_apply_rates(struct call *call, size_t bytes)
 {
-    struct client_rates *rates = call_rates(call);
     struct limit_name met;
     uint64_t now_ms = call_now_ms(call);
-    uint64_t wait_ms = client_rates_admit(rates, call->client_key, bytes, now_ms, &met);
-    if (wait_ms == 0)
-        return 0;
-    /* The key in such a read may be long, and the read has no body. */
-    bool is_read = checks_lock_key(call);
-    if ((is_read || renews_lease(call->route)) &&
-        client_rates_admit_renewal(rates, call->client_key,
-                                   is_read ? http_request_body(call->http).size : bytes, now_ms))
+    uint64_t wait_ms = client_rates_admit(call_rates(call), call->client_key, bytes, now_ms, &met);
+    if (wait_ms == 0 || is_spared(call, bytes, now_ms))
         return 0;
     call->limit = met;
     count_rate_refusal(call);

@@ -407,7 +407,8 @@ static unsigned renewed(struct admission *admission, uint64_t client_key, uint64
 {
     unsigned n = 0;
     for (int i = 0; i < 1000; i++)
-        n += client_rates_admit_renewal(admission_rates(admission), client_key, bytes, 5000);
+        n += client_rates_admit_spare(admission_rates(admission), client_key, SPARE_RENEWAL, bytes,
+                                      5000);
     return n;
 }
 
@@ -419,6 +420,8 @@ TEST(renewals_have_a_spare_allowance_that_is_limited_too)
         uint64_t key = key_of(admission, &ann);
         ck_assert_uint_eq(admitted(admission, key, 0), rate);
         ck_assert_uint_eq(renewed(admission, key, 257), 0);
+        while (client_rates_admit_spare(admission_rates(admission), key, SPARE_OTHER, 0, 5000))
+            ; /* This leaves the renewals' allowance whole. */
         ck_assert_uint_eq(renewed(admission, key, 256), rate == 3 ? 100 : 300);
         ck_assert_uint_eq(renewed(admission, key_of_certificate(admission, "stranger"), 0),
                           rate == 3 ? 100 : 300);

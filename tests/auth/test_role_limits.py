@@ -189,7 +189,8 @@ class Limits(unittest.TestCase):
         attach(256, 257)
         self.assertEqual((renew(), check()), (None, 1))
         for other in (
-            "prefix=a/&limit=1&keys_only=1",
+            "prefix=a/20270109154300&limit=1&keys_only=1",
+            f"prefix={lock['key']}&limit=1&keys_only=1&count_only",
             f"prefix={lock['key']}&limit=1",
             f"prefix={lock['key']}&keys_only=1",
         ):
@@ -199,6 +200,14 @@ class Limits(unittest.TestCase):
         expect_status(ask(self.node, "DELETE", "/kv?prefix=a/"), 200)
         expect_status(ask(self.node, "PUT", f"/kv/{lock['key']}?lease={lock['lease']}", {"value": ""}), 200)
         self.assertGreater(renew(), lock["token"])
+        expect_status(self.node.request("DELETE", f"/locks/{'long' * 100}?lease={lock['lease']}", None, headers), 200)
+        other = ask(self.node, "POST", "/locks/other?ttl=1h").json()
+        poll = "/locks/other?ttl=1h&wait=5m&poll=100ms"
+        resume = self.node.request(
+            "POST", poll, None, {"Authorization": f"Bearer {ROOT}", "Idempotency-Key": "w"}
+        ).json()["resume"]
+        expect_status(self.node.request("POST", f"{poll}&resume={resume}", None, headers), 202)
+        expect_status(self.node.request("DELETE", f"/leases/{other['lease']}", None, headers), 200)
 
     def test_a_user_of_etcd_is_limited_in_an_open_stream_and_edits_keep_the_limit(self):
         etcd_auth.add_user(self.node, b"ann")

@@ -79,3 +79,12 @@ uint32_t lock_lease_limit(struct slice name, uint64_t lease)
     bool is_record = lock_lease_may_have_limit(lease) && lease == with_check(name, lease);
     return is_record ? limit : 0;
 }
+
+bool lock_key_has_record(struct slice key)
+{
+    char suffix[LOCK_KEY_SUFFIX_MAX + 1];
+    uint64_t lease = lock_key_lease(key);
+    return lease != 0 &&
+           lock_lease_limit(slice_of(key.data, key.size - lock_key_suffix(lease, suffix)), lease) !=
+               0;
+}

@@ -39,5 +39,8 @@ uint64_t lock_lease_id(struct slice name, uint32_t limit, uint64_t random);
 uint32_t lock_lease_limit(struct slice name, uint64_t lease);
 /* Returns false if the id records no limit for any lock. */
 bool lock_lease_may_have_limit(uint64_t lease);
+/* Returns true if `key` is NAME/LEASE, and that lease was granted for the lock NAME.  An ordinary
+ * key that ends in a long number is not mistaken for one. */
+bool lock_key_has_record(struct slice key);
 
 #endif

@@ -14,19 +14,12 @@
 /* Bounds the cost of a keepalive.  A lock's lease usually has no other key. */
 constexpr uint64_t SEARCHED_KEYS_MAX = 256;
 
-static bool is_key_of_lock(struct slice key, uint64_t lease)
-{
-    char suffix[LOCK_KEY_SUFFIX_MAX + 1];
-    return lock_key_lease(key) == lease &&
-           lock_lease_limit(slice_of(key.data, key.size - lock_key_suffix(lease, suffix)), lease) !=
-               0;
-}
-
 static uint64_t token_of(struct node *node, struct slice key, uint64_t lease)
 {
     struct kv_item item;
     struct blob *value = nullptr;
-    if (slow_entry_may_change_lock(node, key))
+    if (lock_key_lease(key) != lease || !lock_key_has_record(key) ||
+        slow_entry_may_change_lock(node, key))
         return 0;
     const struct kv_position view = kv_view_at(statemachine_revision(node->sm));
     enum err err = statemachine_get(node->sm, view, key, 0, &item, &value);
@@ -47,7 +40,7 @@ uint64_t lock_token_of_lease(struct node *node, uint64_t lease)
     /* After an error of the store, the client's own read reports it. */
     if (statemachine_lease_keys(node->sm, lease, slice_of(nullptr, 0), &page, &work) == OK)
         for (size_t at = 0; token == 0 && encoded_items_next(&page.items, &at, &item);)
-            token = is_key_of_lock(item.key, lease) ? token_of(node, item.key, lease) : 0;
+            token = token_of(node, item.key, lease);
     list_result_clear(&page);
     return token;
 }
