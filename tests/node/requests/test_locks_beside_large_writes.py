@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from support.chaos_cluster import ChaosCluster
 from support.cluster import HANG_S, PATIENT, PROGRAM, TOP, ask, env_int, holdfast, main, wait_for
-from support.members import settle
+from support.members import lead, settle
 from support.overload import put_leased
 
 KEYS = env_int("HOLDFAST_DELETE_KEYS", 40_000)
@@ -123,6 +123,8 @@ class LargeWrites(unittest.TestCase):
             for node, (renewals, reads) in zip(used, before, strict=True):
                 wait_for("it renews", lambda node=node, renewals=renewals: requests_of(node, KEEPALIVE) > renewals + 2)
                 self.assertEqual(requests_of(node, "GET /kv"), reads)
+            lead(self.cluster, self.nodes[1])
+            self.expect_confirmed(inside)
         self.assertEqual(undoing.result().json()["put"], KEYS)
         self.assertEqual(undoing.result().json()["revision"], inside["token"] + 1)
 
@@ -135,11 +137,16 @@ class LargeWrites(unittest.TestCase):
         lease = ask(self.leader, "POST", "/leases", {"ttl": "1h"}).json()["lease"]
         put_leased(self.leader, [f"many/{i:07}" for i in range(KEYS)], lease)
         self.assertEqual(renew(self.leader, lease).status, 200)
-        lock = take(self.leader, "other")
+        lock, later = take(self.leader, "other"), take(self.leader, "later")
         with self.in_the_middle_of("DELETE", f"/leases/{lease}?"):
             waiting = self.pool.submit(renew, self.leader, lease)
             self.assertEqual(renew(self.leader, lease, "timeout=500ms").json()["error"]["code"], "timeout")
             self.expect_confirmed(lock)
+            last = self.leader.status()["commit_index"]
+            self.pool.submit(self.leader.request, "DELETE", f"/cluster/members/{self.nodes[2].name}", timeout=SECONDS)
+            wait_for("a change of the members is committed", lambda: self.leader.status()["commit_index"] > last)
+            del self.nodes[2]
+            self.expect_confirmed(later)
         self.assertEqual(waiting.result().status, 404)
 
 

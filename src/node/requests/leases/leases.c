@@ -18,8 +18,8 @@
  *   - Once the leader has decided to end a lease, it answers no request about that lease until the
  *     end is applied.  It cannot renew the lease, because the entry may be applied at any moment.
  *     Nor can it report the end, because the entry may be lost, and the next leader may renew.
- *   - A new leader answers keepalives only after it has applied all entries of earlier terms,
- *     because one of those entries may end the lease.
+ *   - A new leader answers keepalives only after it has applied or examined all entries of earlier
+ *     terms, because one of those entries may end the lease.
  *   - A leader may lose its leadership after it has queued the expiry of a lease, but before it has
  *     proposed that expiry.  It then drops the expiry, and does not propose it in a later term,
  *     because another leader may have renewed the lease in between.
@@ -315,10 +315,10 @@ enum {
      * deadline, and WORK_EXPIRY is for proposing one lease's revocation. */
     WORK_CHECK = 8,
     WORK_EXPIRY = 128,
-    /* A new leader answers no keepalives until it has applied its predecessor's last entry.  If
-     * that is slow, a healthy client could lose its lease.  So a grace period, in which no lease
-     * expires, follows each entry that takes at least LONG_ENTRY_MS.  The period lasts as long as
-     * the entry took, but at most GRACE_MAX_MS. */
+    /* Some renewals wait for a slow entry: those of own leases, of a lock's waiters, and at a new
+     * leader that finds other writes behind it.  So a grace period, in which no lease expires,
+     * follows each entry that takes at least LONG_ENTRY_MS.  The period lasts as long as the entry
+     * took, but at most GRACE_MAX_MS. */
     LONG_ENTRY_MS = 100,
     GRACE_MAX_MS = 1000,
 };

@@ -409,8 +409,11 @@ void reads_run_large(struct node *node)
 static void set_read_index(struct node *node, struct op *op, raft_index index)
 {
     /* A keepalive looks at a slow entry itself, instead of waiting for it (slow_entry.h). */
-    if (writes_end_with_slow_entry(node, index))
-        index = is_keepalive(op) ? writes_slow_entry(node) - 1 : writes_slow_entry(node);
+    raft_index slow = writes_slow_entry(node);
+    if (is_keepalive(op) && slow != 0)
+        index = min_u64(index, slow - 1);
+    else if (writes_end_with_slow_entry(node, index))
+        index = slow;
     op->read.index = index;
     if (op->read.stage == READ_INDEX_ONLY || index <= visible_index(node, op))
         serve(node, op);

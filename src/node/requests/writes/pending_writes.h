@@ -52,6 +52,7 @@ struct writes {
     } expensive[NOT_EXPENSIVE];
     /* The last of the renewals that directly follow the slow entry, or else that entry. */
     raft_index last_renewal;
+    raft_term inherited_term; /* The last term in which this node has searched its log for one. */
     /* The leader proposes MODERATELY_EXPENSIVE writes in groups.  It pauses after each group,
      * instead of after each write. */
     struct cost_groups groups;

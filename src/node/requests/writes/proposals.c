@@ -140,6 +140,39 @@ bool writes_end_with_slow_entry(const struct node *node, raft_index index)
     return slow != 0 && index >= slow && index <= node->writes->last_renewal;
 }
 
+struct inherited {
+    struct node *node;
+    raft_index slow;
+};
+
+static bool look_for_slow_entry(void *arg, raft_index index, struct slice bytes)
+{
+    enum { SEARCHED_MAX = 16 * 1024 };
+    struct inherited *inherited = arg;
+    struct record record = record_parse(index, bytes);
+    bool gives_up = index > statemachine_applied(inherited->node->sm) + SEARCHED_MAX ||
+                    log_writer_should_yield(inherited->node, index);
+    if (gives_up)
+        inherited->slow = 0;
+    else if (record.kind == RAFT_DATA && !command_has_type(record.payload, COMMAND_RENEW_LEASE))
+        inherited->slow = record.cost == EXPENSIVE_READS ? index : 0;
+    return !gives_up;
+}
+
+/* A new leader takes over its predecessor's slow entry, if no other write follows that. */
+static void inherit_slow_entry(struct node *node)
+{
+    struct writes *w = node->writes;
+    struct inherited inherited = { .node = node };
+    if (w->inherited_term == node->term)
+        return;
+    w->inherited_term = node->term;
+    if (statemachine_applied(node->sm) < raft_last_index(node->raft))
+        log_writer_read(node, statemachine_applied(node->sm) + 1, look_for_slow_entry, &inherited);
+    w->expensive[EXPENSIVE_READS].index = w->last_renewal = inherited.slow;
+    w->expensive[EXPENSIVE_READS].proposed_us = node_now_us(node);
+}
+
 static bool renews_granted_lease(const struct node *node, const struct op *op)
 {
     struct slice bytes = blob_slice(op->write.command);
@@ -177,7 +210,7 @@ static void complete_committed_renewals(struct node *node)
     TAILQ_FOREACH_SAFE (op, proposed, link, next) {
         raft_index index = op->write.proposed.index;
         if (op->write.proposed.term != node->term || index > node->commit ||
-            index == writes_slow_entry(node) || !writes_end_with_slow_entry(node, index))
+            index <= writes_slow_entry(node))
             continue;
         TAILQ_REMOVE(proposed, op, link);
         pending_write_done(node, op, OK, OUTCOME_APPLIED);
@@ -188,6 +221,7 @@ static void complete_committed_renewals(struct node *node)
 
 void proposals_run(struct node *node)
 {
+    inherit_slow_entry(node);
     bool is_behind_slow_entry = writes_slow_entry(node) != 0;
     if (is_behind_slow_entry)
         complete_committed_renewals(node);

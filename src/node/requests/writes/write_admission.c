@@ -223,6 +223,8 @@ static void admit_as_keys_expire(struct node *node)
         statemachine_is_applying(node->sm))
         return;
     const struct op *last = TAILQ_LAST(waiting, op_list);
+    /* node_spend comes before is_last, so that a budget that the last write has spent wakes the
+     * node. */
     for (bool is_last = false;
          !TAILQ_EMPTY(waiting) && node_spend(node, WORK_ADMISSION) && !is_last;) {
         struct op *op = op_list_pop(waiting);

@@ -41,8 +41,9 @@ void writes_run(struct node *node);
  * The leader answers these requests without writing a log entry (leases.h). */
 struct op *writes_take_keepalive(struct node *node);
 /* A *slow entry* is a write of the class EXPENSIVE_READS, which can take seconds to apply.  Until
- * it is applied, its leader proposes only renewals of granted leases, and completes those as soon
- * as they are committed.  Returns the index of this leader's unapplied slow entry, or 0. */
+ * it is applied, the only writes that its leader proposes are renewals of granted leases, which it
+ * completes as soon as they are committed.  Returns the index of this leader's unapplied slow
+ * entry, or 0. */
 raft_index writes_slow_entry(const struct node *node);
 /* Returns true if the entry at `index` is that slow entry, or one of the renewals directly behind
  * it, which change nothing that a client can read. */
