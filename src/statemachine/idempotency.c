@@ -248,7 +248,7 @@ static bool releases_lock(const struct command *command)
     const struct kv_op *ops = command->ops;
     return command->n == 3 && ops[0].type == KV_GUARD && ops[0].aspect == ASPECT_EXISTS &&
            ops[1].type == KV_DELETE && slice_equal(ops[0].key, ops[1].key) &&
-           lock_key_is_unambiguous(ops[1].key);
+           lock_key_has_record(ops[1].key);
 }
 
 /* Two workers that got one result would both hold its job, lease or lock.  A request for a lock
@@ -268,7 +268,7 @@ struct write_name statemachine_write_name(const struct command *command)
                                 idempotency->key.size > 0 && is_for_team(command) };
 }
 
-static uint64_t team_of_token(const struct statemachine *sm, uint64_t token)
+static uint64_t present_team_of(const struct statemachine *sm, uint64_t token)
 {
     return statemachine_token(sm, token) != NULL ? statemachine_team(sm, token) : 0;
 }
@@ -278,14 +278,25 @@ static uint64_t team_of_write(const struct statemachine *sm, struct write_name n
 {
     bool shares =
         name.is_for_team && version_rules(statemachine_version(sm))->teams_share_idempotency_keys;
-    return shares ? team_of_token(sm, name.token) : 0;
+    return shares ? present_team_of(sm, name.token) : 0;
 }
 
-/* Returns the result of another identity of `team` that the write repeats, or NULL.
- *
- * The owner's present team counts too, for rows from before cluster version 4, and for identities
+/* The owner's present team counts too, for rows from before cluster version 4, and for identities
  * that have all been given another role.  Only the fingerprint shows that such a row is from a
- * write that a team can repeat. */
+ * write that a team can repeat.  If an old row's owner is gone, its team is unknown, and the same
+ * request under the same key is taken for a repeat. */
+static bool is_repeated_by(const struct statemachine *sm, const struct saved_result *other,
+                           struct write_name name, uint64_t team)
+{
+    if (other->team == team)
+        return true;
+    bool is_orphan =
+        other->team == 0 && other->owner != 0 && statemachine_token(sm, other->owner) == NULL;
+    return other->fingerprint == name.fingerprint &&
+           (is_orphan || present_team_of(sm, other->owner) == team);
+}
+
+/* Returns the result of another identity of `team` that the write repeats, or NULL. */
 static struct saved_result *find_in_team(const struct statemachine *sm, struct write_name name,
                                          uint64_t team, uint64_t now_ms)
 {
@@ -297,10 +308,7 @@ static struct saved_result *find_in_team(const struct statemachine *sm, struct w
     for (struct saved_result *other = RB_NFIND(results_by_key, tree, &first);
          other != NULL && slice_equal(chosen_key_of(other), name.key);
          other = RB_NEXT(results_by_key, tree, other)) {
-        if (other->end_ms < now_ms || other->is_refusal)
-            continue;
-        if (other->team == team ||
-            (other->fingerprint == name.fingerprint && team_of_token(sm, other->owner) == team))
+        if (other->end_ms >= now_ms && !other->is_refusal && is_repeated_by(sm, other, name, team))
             return other;
     }
     return NULL;

@@ -317,6 +317,39 @@ TEST(keys_from_before_version_4_are_shared_only_afterwards)
     machine_fini(&m);
 }
 
+LOOP_TEST(a_key_outlasts_its_token_whichever_version_has_stored_it, 3, 5)
+{
+    struct machine m;
+    init_teams(&m, (uint16_t)_i);
+    pay(&m, FIRST, "k", "");
+    set_version(&m, 4);
+    ck_assert_int_eq(machine_apply(&m, command_encode_delete_token(slice_text("first")))->err, OK);
+    ck_assert(pay(&m, SECOND, "k", "")->replayed);
+    ck_assert_int_eq(pay(&m, NO_ROLES, "k", "")->err, ERR_FORBIDDEN);
+    if (_i == 4)
+        ck_assert(!pay(&m, OTHER_TEAM, "k", "")->replayed);
+    machine_fini(&m);
+}
+
+TEST(a_key_that_ends_in_a_long_number_is_not_taken_for_a_lock)
+{
+    const struct slice key = slice_text("todo/20270109154300");
+    const struct kv_op ops[] = {
+        { KV_GUARD, .key = key, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ, .number = 1 },
+        { KV_DELETE, .key = key },
+    };
+    const struct idempotency once = { .key = slice_text("k"), .window_ms = HOUR_MS };
+    struct machine m;
+    init_teams(&m, 4);
+    for (uint64_t token = FIRST; token <= SECOND; token++) {
+        struct blob *txn = command_encode_txn(ops, 1, 1, 0);
+        struct blob *command = command_encode_idempotent(&once, blob_slice(txn));
+        ck_assert_int_eq(apply_as(&m, token, command)->replayed, token == SECOND);
+        blob_unref(txn);
+    }
+    machine_fini(&m);
+}
+
 TEST(no_identity_frees_a_result_that_another_may_need)
 {
     struct machine m;

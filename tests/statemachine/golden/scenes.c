@@ -6,6 +6,7 @@
 #include "golden_run.h"
 
 #include <auth/role_edits.h>
+#include <base/encoding/lock_key.h>
 #include <statemachine/statemachine_charges.h>
 #include <statemachine/statemachine_leases.h>
 #include <wire/checksum.h>
@@ -881,10 +882,12 @@ static void team_retries(void)
 {
     static const char *const role_names[] = { "ann", "bob" };
     static struct auth_role role;
+    char lock[1 + LOCK_KEY_SUFFIX_MAX + 1] = "a";
+    lock_key_suffix(lock_lease_id(slice_text("a"), 1, 0), lock + 1);
     const struct kv_op release[] = {
-        { KV_GUARD, .key = slice_text("a/100000000"), .aspect = ASPECT_EXISTS,
-          .relation = RELATION_EQ, .number = 1 },
-        { KV_DELETE, .key = slice_text("a/100000000") },
+        { KV_GUARD, .key = slice_text(lock), .aspect = ASPECT_EXISTS, .relation = RELATION_EQ,
+          .number = 1 },
+        { KV_DELETE, .key = slice_text(lock) },
     };
     for (uint64_t i = 0; i < 3000; i++) {
         if (i < 2 || one_in(40)) {
