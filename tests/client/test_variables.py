@@ -27,6 +27,7 @@ MISSPELT = {
     "HOLDFAST_CA_CERT": "CACERT",
     "HOLDFAST_CA_CERT_FILE": "CACERT",
     "HOLDFAST_CERT_PATH": "CERT",
+    "HOLDFAST_CRET": "CERT",
     "HOLDFAST_KEY_FILE": "KEY",
 }
 # Kubernetes sets the first ones for a Service named holdfast.
@@ -40,6 +41,11 @@ SCENES = [
         for name, meant in MISSPELT.items()
     ),
     (ALLOWED, None),
+    ({"HOLDFAST_CACERT": ""}, None),
+    (
+        {"HOLDFAST_CA_CERT": "x", "HOLDFAST_CACERT": ""},
+        "the variable HOLDFAST_CA_CERT has no effect: name it HOLDFAST_CACERT",
+    ),
     ({"HOLDFAST_ENDPOINT": "x", "HOLDFAST_ENDPOINTS": "localhost"}, None),
 ]
 

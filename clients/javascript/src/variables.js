@@ -20,7 +20,7 @@ const lettersOf = name => name.toUpperCase().replace(/[-_]/g, "").replace(/PATH$
  */
 function isNear(given, known) {
   if (given === `${known}FILE` || given === `${known}ENABLED`) return true;
-  if (known.length < LONG_NAME_MIN) return false;
+  if (known.length < LONG_NAME_MIN && [...given].sort().join() !== [...known].sort().join()) return false;
   while (given && given[0] === known[0]) [given, known] = [given.slice(1), known.slice(1)];
   const oneLess = given.slice(1),
     swapped = given.charAt(1) + given.charAt(0) + given.slice(2);
@@ -32,7 +32,7 @@ export function checkVariableNames() {
     const letters = lettersOf(given.slice(PREFIX.length));
     const meant =
       NAMES.find(name => letters === lettersOf(name)) ?? NAMES.find(name => isNear(letters, lettersOf(name)));
-    if (meant && env[PREFIX + meant] === undefined)
+    if (meant && given !== PREFIX + meant && !env[PREFIX + meant])
       throw new TypeError(`the variable ${given} has no effect: name it ${PREFIX}${meant}`);
   }
 }

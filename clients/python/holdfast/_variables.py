@@ -21,7 +21,7 @@ def _letters(name: str) -> str:
 def _is_near(given: str, known: str) -> bool:
     if given in (known + "FILE", known + "ENABLED"):
         return True
-    if len(known) < _LONG_NAME_MIN:
+    if len(known) < _LONG_NAME_MIN and sorted(given) != sorted(known):
         return False
     while given and given[0] == known[:1]:
         given, known = given[1:], known[1:]
@@ -35,5 +35,5 @@ def check_variable_names() -> None:
         if given.upper().startswith(_PREFIX):
             letters = _letters(given[len(_PREFIX) :])
             meant = names.get(letters) or next((names[each] for each in names if _is_near(letters, each)), None)
-            if meant and meant not in os.environ:
+            if meant and meant != given and not os.environ.get(meant):
                 raise ValueError(f"the variable {given} has no effect: name it {meant}")

@@ -11,7 +11,9 @@
 #include <strings.h>
 #include <unistd.h>
 
-enum { LONG_NAME_MIN = 5 }; /* Shorter names are too close to other words. */
+enum {
+    LONG_NAME_MIN = 5
+}; /* Shorter names are too close to other words, except for a swap of two letters. */
 
 void variables_name_of(const struct flag *flag, char out[VARIABLE_MAX])
 {
@@ -38,7 +40,10 @@ static bool is_near(const char *given, const char *known)
     size_t size = strlen(known);
     if (strncmp(given, known, size) == 0 && flags_list_has("FILE ENABLED", given + size))
         return true;
-    return size >= LONG_NAME_MIN && text_distance(slice_text(given), slice_text(known)) == 1;
+    bool has_same_letters =
+        strlen(given) == size && strspn(given, known) == size && strspn(known, given) == size;
+    return (size >= LONG_NAME_MIN || has_same_letters) &&
+           text_distance(slice_text(given), slice_text(known)) == 1;
 }
 
 static const struct flag *find_meant(const struct flag *flags, const char *name)
@@ -66,7 +71,10 @@ bool variables_check_names(const struct flag *flags, struct error_text *why)
         if (flag == NULL)
             continue;
         variables_name_of(flag, meant);
-        if (getenv(meant) == NULL)
+        const char *value = getenv(meant);
+        if (strncmp(*entry, meant, strlen(meant)) == 0 && (*entry)[strlen(meant)] == '=')
+            continue;
+        if (value == NULL || value[0] == '\0')
             return reject(why, "the variable %.*s has no effect: name it %s",
                           (int)strcspn(*entry, "="), *entry, meant);
     }
