@@ -78,8 +78,6 @@ struct api_config {
     uint64_t protections; /* The facts about the node's flags (protection_rules.h). */
     /* If true, a request without a credential is served even though the node runs with --auth. */
     bool auth_is_optional;
-    /* True if there are root tokens, but no option requires a login, or excuses its lack. */
-    bool is_root_token_alone;
     const char *storage;      /* The kind of storage that GET /status shows: "lmdb" or "memory". */
     const char *lmdb_version; /* The LMDB version that GET /version shows, or NULL if unknown. */
     const char *http_addr;    /* The host:port at which clients reach this node. */

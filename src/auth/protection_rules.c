@@ -53,6 +53,9 @@
     "protection, start it once with " to_give_up,                                                  \
         flags
 
+/* A witness has no state, so it does not know of `etcdctl auth enable`. */
+#define EXCUSES_ROOT_TOKEN (WITH_AUTH | WITH_CLIENT_CERTS | WITH_INSECURE | WITH_WITNESS)
+
 /* The first rule that applies gives the message, so a special case precedes its general one. */
 static const struct protection_rule rules[] = {
     /* A flag that lacks its partner. */
@@ -67,7 +70,7 @@ static const struct protection_rule rules[] = {
               "with a certificate, or auth to give each its own roles" },
     /* Later starts cannot be refused: `etcdctl auth disable` would keep every node down.  A witness
      * needs the token for `holdfast reload`. */
-    { AT_FOUNDING | WITH_ROOT_TOKEN, WITH_AUTH | WITH_CLIENT_CERTS | WITH_INSECURE | WITH_WITNESS,
+    { AT_FOUNDING | WITH_ROOT_TOKEN, EXCUSES_ROOT_TOKEN,
       .text = "--root-token-file alone refuses nobody: add --auth; or, if clients need no token "
               "until etcdctl auth enable, add --auth --optional=auth, or --insecure" },
 
@@ -170,6 +173,11 @@ static const struct protection_rule rules[] = {
       "this node gives full access to each client with a certificate",
       "if another member has --auth, add it here too, or that member will refuse this node", WARN },
 };
+
+bool protection_lacks_login_for_root_token(uint64_t facts)
+{
+    return (facts & (WITH_ROOT_TOKEN | EXCUSES_ROOT_TOKEN)) == WITH_ROOT_TOKEN;
+}
 
 uint64_t protection_of_peer(uint64_t own_facts, enum auth_stance theirs)
 {

@@ -60,6 +60,8 @@ struct protection_rule {
     bool only_warns;
 };
 
+/* Returns true if the node has a root token, but no flag requires a login or excuses its lack. */
+bool protection_lacks_login_for_root_token(uint64_t facts);
 /* Returns the facts about a request from a peer with the stance `theirs`. */
 uint64_t protection_of_peer(uint64_t own_facts, enum auth_stance theirs);
 /* Returns the first rule that refuses `facts`, or NULL. */

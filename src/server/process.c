@@ -633,9 +633,6 @@ static int open_api(struct process *process)
         .redirect = options->redirect,
         .connections_max = process->descriptors.clients,
         .request_size_max = (uint32_t)options->request_size_max,
-        .is_root_token_alone = options->root_token_file[0] != '\0' && !options->auth &&
-                               !options->tls_client_required && !options->optional.auth &&
-                               !options->insecure,
         .now_ms = clocks.now_ms,
         .now_us = clocks.now_us,
         .wall_ms = clocks.wall_ms,
@@ -930,7 +927,8 @@ static int check_only(const struct options *options)
     struct protected_data data = { .is_new = options->storage == STORAGE_MEMORY };
     struct error_text why, unread;
     bool is_root_user = geteuid() == 0;
-    if (!server_check_files(options, &why))
+    const char *expired;
+    if (!server_check_files(options, &expired, &why))
         return refuse_options(options, &why);
     server_data_path(options, path, sizeof path);
     /* Reading may create LMDB's lock file, which must belong to the node's user. */
@@ -947,7 +945,12 @@ static int check_only(const struct options *options)
         printf("warning: %s: %s\n", rule->text, rule->advice);
     /* This logs what the node would make of OpenTelemetry's variables. */
     trace_settings_free(trace_settings_new(options->trace_url, options->trace_per_million));
-    puts("the options, keys and certificates are valid");
+    if (expired != NULL)
+        printf("warning: the certificate in %s has expired, or one of its authorities has, so "
+               "connections will fail: holdfast cert issue --renew NAME\n",
+               expired);
+    puts(expired != NULL ? "the options and keys are valid"
+                         : "the options, keys and certificates are valid");
     if (!is_read)
         printf("they were not compared with the node's data: %s\n", unread.text);
     if (is_root_user)

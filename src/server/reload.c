@@ -22,6 +22,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 enum { TLS_CHECK_MS = 5000 };
 
@@ -51,12 +52,20 @@ struct admission_config server_admission_config(const struct options *options)
                                       .identity_bytes = options->identity_bytes };
 }
 
-bool server_check_files(const struct options *options, struct error_text *why)
+static bool has_expired(const struct tls *tls)
+{
+    return tls != NULL && tls_expires(tls) != 0 && tls_expires(tls) <= time(NULL);
+}
+
+bool server_check_files(const struct options *options, const char **expired, struct error_text *why)
 {
     const struct admission_config admission = server_admission_config(options);
     struct tls *client_tls = NULL, *peer_tls = NULL;
     bool good = protections_check_flags(options, why) &&
                 server_open_tls(options, &client_tls, &peer_tls, why);
+    *expired = has_expired(peer_tls) ? options->peer_cert : NULL;
+    if (has_expired(client_tls))
+        *expired = options->tls_cert;
     tls_free(client_tls);
     tls_free(peer_tls);
     return good && admission_check(&admission, why);
@@ -101,7 +110,7 @@ static void check_next_start(struct process *process, struct reloaded *out)
     const struct options *next = &process->next_options;
     bool would_fail =
         !process->are_next_options_invalid &&
-        (!server_check_files(next, &why) ||
+        (!server_check_files(next, &(const char *){ NULL }, &why) ||
          !protections_check(next, protections_of_node(process->node, process->log), &why));
     bool holds_back =
         tls_holds_files_back(process->client_tls) || tls_holds_files_back(process->peer_tls);

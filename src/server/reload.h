@@ -11,8 +11,11 @@ struct process;
 
 /* Reads the keys, certificates and root tokens that `options` name, as a start does, and checks
  * that the audit log can be written.  Opens no port and no data directory.  Returns false with a
- * message in `why` if a start would fail. */
-bool server_check_files(const struct options *options, struct error_text *why);
+ * message in `why` if a start would fail.  Otherwise sets *expired to the path of a certificate
+ * that has expired, or to NULL.  A node starts with such a certificate, and serves once it is
+ * renewed. */
+bool server_check_files(const struct options *options, const char **expired,
+                        struct error_text *why);
 
 /* Rereads the options, certificates, keys and root tokens, applies the changes that need no
  * restart, and logs the outcome.  `out` receives what has changed.  If any option is invalid, all

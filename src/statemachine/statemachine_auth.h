@@ -53,6 +53,8 @@ void statemachine_observe_identities(struct statemachine *sm, identity_fn *fn, v
 
 /* Returns true if at least one role or token exists. */
 bool statemachine_has_identities(const struct statemachine *sm);
+/* The key of the row of TABLE_AUTH that exists while statemachine_auth_enabled is true. */
+#define AUTH_ENABLED_KEY "e"
 /* Returns true if a client has switched authentication on, as with `etcdctl auth enable`. */
 bool statemachine_auth_enabled(const struct statemachine *sm);
 /* Returns true if the command's access token is still valid: the token exists and has not expired,

@@ -13,7 +13,7 @@ import unittest
 from support import ram_disk
 from support.auth import ROOT, root_file
 from support.cluster import STABLE_LEADER, Cluster, Ports, ask, main, wait_for
-from support.commands import failed_start
+from support.commands import failed_start, run
 from support.secure_cluster import SecureCluster
 
 setUpModule = ram_disk.use_in_module
@@ -107,6 +107,10 @@ class Warnings(unittest.TestCase):
         with cluster:
             for text in "its certificate does not name its --http-addr", "a certificate has expired":
                 wait_for(f"it logs: {text}", lambda text=text: text in cluster.nodes[0].log())
+            files = f"--tls-cert={cluster.path('a.crt')}", f"--tls-key={cluster.path('a.key')}"
+            checked = run("server", "--check", f"--data-dir={cluster.path('unused')}", *files)
+            self.assertIn("a.crt has expired", checked.stdout)
+            self.assertNotIn("certificates are valid", checked.stdout)
 
     def test_a_reload_reports_an_invalid_root_token_and_keeps_the_old_one(self):
         cluster = Cluster(1)

@@ -112,6 +112,17 @@ class Record(Protections):
         self.prepare_certificates(cluster)
         self.assert_refused(node, [self.key, *self.required], "start the node with --auth")
 
+    def test_the_check_knows_of_auth_enable_in_restored_data(self):
+        cluster = self.start_and_enable_auth(1)
+        node, file = cluster.nodes[0], cluster.path("enabled.backup")
+        made = run("backup", file, f"--endpoints={node.url}", f"--token-file={root_file(cluster)}")
+        self.assertEqual(made.returncode, 0, made.stderr)
+        self.assertEqual(node.stop(), 0)
+        shutil.rmtree(node.data)
+        restored = run("restore", file, *node.flags(), self.key)
+        self.assertEqual(restored.returncode, 0, restored.stderr)
+        self.assert_refused(node, [], "comes from a cluster that requires authentication")
+
     def test_the_record_needs_no_flush_of_the_state(self):
         cluster = self.prepare(1)
         node = cluster.nodes[0].start()

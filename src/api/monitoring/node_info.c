@@ -14,6 +14,7 @@
 #include <api/respond.h>
 #include <api/security/unprotected_calls.h>
 #include <auth/auth.h>
+#include <auth/protection_rules.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
@@ -442,9 +443,9 @@ static void status_done(struct call *call)
     write_space(&out, status);
     write_tls(&out, api, status->wall_ms);
     unprotected_calls_write(&out, call);
-    /* A witness has no state, so it does not know of `etcdctl auth enable`. */
     json_bool(&out, "root_token_unused",
-              api->config.is_root_token_alone && !status->auth_enabled && !status->witness);
+              protection_lacks_login_for_root_token(api->config.protections) &&
+                  !status->auth_enabled);
     info_write_alarms(&out, api, status);
     write_limits_reached(&out);
     if (status->pinned_by != 0)

@@ -21,6 +21,7 @@
 #include <storage/meta_rows.h>
 #include <storage/meta_table.h>
 #include <storage/readonly.h>
+#include <storage/state_store.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -71,6 +72,13 @@ struct protected_data protections_of_node(struct node *node, struct log_store *l
                                     .has_peers = node_members(node, members) > 1 };
 }
 
+static bool note_auth_enabled(void *arg, const struct readonly_item *item)
+{
+    struct protected_data *data = arg;
+    data->state_requires_auth = slice_equal(item->key, slice_text(AUTH_ENABLED_KEY));
+    return false;
+}
+
 /* Returns ERR_NOT_FOUND if the environment, or its record, does not exist. */
 static enum err read_environment(const char *path, enum readonly_env which,
                                  struct record_copy *record, struct protected_data *out,
@@ -92,6 +100,10 @@ static enum err read_environment(const char *path, enum readonly_env which,
         out->has_peers =
             readonly_row(env, PEER_ROW_PREFIX "0", text, sizeof text) && text[0] != '\0';
     }
+    /* The log of a restored node does not have that row yet. */
+    if (err == OK && which == READONLY_STATE && !out->state_requires_auth)
+        err = readonly_items(env, TABLE_AUTH, slice_text(AUTH_ENABLED_KEY), false,
+                             note_auth_enabled, out);
     if (err == OK && !readonly_number(env, PROTECTIONS_ROW, &record->protections))
         err = ERR_NOT_FOUND;
     if (err == OK && !readonly_number(env, index_row, &record->flushed_index))

@@ -675,7 +675,7 @@ static enum err enable(struct statemachine *sm, struct slice row)
         return OK;
     all->enabled = blob_copy(row);
     all->version++;
-    put_row(sm, slice_of("e", 1), row);
+    put_row(sm, slice_text(AUTH_ENABLED_KEY), row);
     /* Ask for an immediate flush of the state.  Otherwise a crash could lose this change.  The
      * restarted node would then serve clients without authentication, until it learns from a leader
      * that this entry is committed. */
@@ -697,7 +697,7 @@ static enum err apply_edit(struct statemachine *sm, struct slice bytes, struct k
     if (edit.kind == EDIT_ENABLE)
         return enable(sm, bytes);
     if (all->enabled != NULL)
-        delete_row(sm, slice_of("e", 1), all->enabled);
+        delete_row(sm, slice_text(AUTH_ENABLED_KEY), all->enabled);
     blob_unref(all->enabled);
     all->enabled = NULL;
     return OK;

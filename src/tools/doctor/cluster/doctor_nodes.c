@@ -50,7 +50,7 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
           "check its link and its load; if it is that far away, raise --election-timeout" },
         { "clock_wrong", "its clock is wrong", "on its machine: timedatectl set-ntp true" },
         { "certificate_expires", "a certificate expires within 14 days, or has expired",
-          "replace the file (holdfast cert issue), then: holdfast reload" },
+          "replace the file (holdfast cert issue --renew NAME), then: holdfast reload" },
         { "reload_refused", "its options, keys or certificates are wrong: it could not start again",
           "correct them before it restarts; to see the mistake, and to end this alarm afterwards: "
           "holdfast reload" },
