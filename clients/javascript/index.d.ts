@@ -429,7 +429,7 @@ export interface LockEntry {
   readonly text: string;
   /** The fencing token that it has, or will get. */
   readonly token: bigint;
-  /** Undefined if the node does not report it. */
+  /** How many holders its client allows. */
   readonly limit: number;
   /** Undefined for a waiter. */
   readonly lease: string | undefined;

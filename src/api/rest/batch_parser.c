@@ -317,7 +317,6 @@ bool batch_read_operation(const struct cJSON *element, const char *where, bool o
            read_expiry(r, op) && (op->type != KV_POP || read_claim(r, op)) &&
            read_list_filters(r, op) &&
            problem_check_key(problem, where, op->key, op->scope == SCOPE_PREFIX) &&
-
            problem_check_size(problem, where, "value", op->value.size, VALUE_SIZE_MAX);
 }
 

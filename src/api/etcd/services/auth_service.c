@@ -13,6 +13,7 @@
 #include <api/etcd/message.h>
 #include <api/etcd/rpc.h>
 #include <api/etcd/services/services.h>
+#include <api/monitoring/node_info.h>
 #include <api/rest/admin/member_lookup.h>
 #include <api/security/password_hasher.h>
 #include <auth/auth.h>
@@ -125,7 +126,7 @@ static bool check_stances(const struct node_cluster *cluster, struct error_text 
             return reject(why,
                           "%s has not connected to this node, and may differ from it in --auth: "
                           "start or remove that member, and repeat this command",
-                          at->name[0] != '\0' ? at->name : at->raft_addr);
+                          info_member_label(at));
     return true;
 }
 

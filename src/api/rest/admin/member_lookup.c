@@ -102,11 +102,6 @@ bool member_lookup(const struct node_cluster *cluster, const struct member_query
     return true;
 }
 
-static const char *name_or_address(const struct node_member *member)
-{
-    return member->name[0] != '\0' ? member->name : member->raft_addr;
-}
-
 bool member_flags_conflict(const struct node_cluster *cluster, struct error_text *why)
 {
     const struct node_member *end = cluster->at + cluster->n;
@@ -116,7 +111,7 @@ bool member_flags_conflict(const struct node_cluster *cluster, struct error_text
             if ((strict->auth_stance & (is_open ? STANCE_LOGIN : STANCE_ROLES)) == 0 ||
                 !protection_refusal(protection_of_peer(strict->auth_stance, lax->auth_stance)))
                 continue;
-            const char *first = name_or_address(strict), *second = name_or_address(lax);
+            const char *first = info_member_label(strict), *second = info_member_label(lax);
             if (is_open)
                 error_text_set(why,
                                "%s requires a credential, and %s would serve its data to everyone: "
