@@ -252,6 +252,8 @@ static void write_revert(struct audit_line *line, const struct op *op, const str
     if (result != NULL && result->n > 0)
         json_u64(&line->json, revert->undo ? "undo" : "to",
                  result->results[0].reverted_to + (revert->undo ? 1 : 0));
+    else if (op->type == OP_HISTORY) /* An undo that has changed nothing ends with that search. */
+        json_u64(&line->json, "undo", revert->as_of + 1);
     if (revert->dry_run)
         json_bool(&line->json, "dry_run", true);
 }
