@@ -3,7 +3,6 @@
 
 #include <backup/backup_checksums.h>
 #include <backup/backup_label.h>
-#include <base/arithmetic.h>
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
 #include <base/os/clock.h>
@@ -288,15 +287,6 @@ bool backup_file_may_be_backup(const char *path)
     return !is_read || memcmp(head, ROW_STREAM_MAGIC, sizeof head) == 0;
 }
 
-/* Returns true if `when` is a time or an age at which the backup had already been made. */
-static bool is_after(const struct backup_file *backup, struct when when, uint64_t now_ms)
-{
-    if (!backup->has_labeled_time || (when.kind != WHEN_TIME && when.kind != WHEN_AGE))
-        return false;
-    uint64_t time_ms = when.kind == WHEN_AGE ? saturating_sub(now_ms, when.value) : when.value;
-    return time_ms > backup->current_ms && !when_times_agree(time_ms, backup->current_ms);
-}
-
 enum err backup_file_revision(struct backup_file *backup, const char *at, uint64_t *revision)
 {
     struct error_text why;
@@ -308,8 +298,6 @@ enum err backup_file_revision(struct backup_file *backup, const char *at, uint64
     enum err err = statemachine_resolve(backup->sm, when, now_ms, &found);
     *revision = found.revision;
     const char *latest = MOMENT_TEXT(backup->latest);
-    if (err == OK && found.revision == backup->latest.revision && is_after(backup, when, now_ms))
-        err = ERR_OUT_OF_RANGE;
     if (err == OK)
         return OK;
     if (err == ERR_BAD_REQUEST) {

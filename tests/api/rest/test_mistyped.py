@@ -67,7 +67,7 @@ class Mistyped(SharedCluster):
             ran = self.command(*words)
             self.assertEqual((ran.returncode, "in the future" in ran.stderr), (1, True), (words, ran.stderr))
         self.assertEqual(self.db.get("future/a", at=first).text, "1")
-        self.assertIn("use a newer backup", run("export", f"--backup={file}", f"--at={FUTURE}").stderr)
+        self.assertIn("which is after its end", run("export", f"--backup={file}", f"--at={FUTURE}").stderr)
         now = datetime.datetime.now(datetime.UTC).isoformat()
         self.assertEqual(self.command("get", "future/a", f"--at={now}").returncode, 0)
 
