@@ -141,7 +141,7 @@ class Guide(unittest.TestCase):
         self.assertIn("10.0.0.3:8001: ", cluster.paste(export + "holdfast reload"))
         as_app = export + "export HOLDFAST_TOKEN_FILE=app.token HOLDFAST_ENDPOINTS=https://10.0.0.3,10.0.0.2\n"
         output = cluster.paste(as_app + "holdfast get greeting; holdfast status; holdfast doctor")
-        self.assertRegex(output, r"(?s)^hello.*:8001 +witness .*\nok +witness: is running")
+        self.assertRegex(output, r"(?s)^hello.*:8001 +witness .*\nnote +witness: is running")
         # On a busy machine, the doctor may rightly find a slow disk.
         self.assertNotRegex(output, r"(?m)^(problem |warning (?!.*disk is slow))")
 
