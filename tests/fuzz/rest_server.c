@@ -102,7 +102,7 @@ void rest_server_start(struct admission *admission)
     FUZZ_MUST(api_new(base, &config, rest_node, &rest_api, &message) == OK);
     for (int i = 0;; i++) {
         FUZZ_MUST(i < ELECTION_TURNS);
-        turn_node();
+        rest_server_turn();
         node_status(rest_node, &status);
         if (status.role == RAFT_LEADER && status.applied == status.last && status.last >= 2)
             return; /* it leads, and its announcement is applied */
