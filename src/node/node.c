@@ -725,6 +725,7 @@ static const struct node_task TASKS[] = {
       .budget_divisor = 8 },
 
     /* The tasks from here to repair_start maintain the log and the state's file. */
+    { .run = log_writer_upgrade },
     { .run = compact_run },
     { .start = fetch_start, .run = fetch, .deadline = fetch_deadline, .fini = fetch_fini },
     { .start = sender_start, .run = sender_run, .deadline = sender_deadline, .fini = sender_fini },

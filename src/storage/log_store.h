@@ -126,6 +126,11 @@ struct log_store_ops {
      * the event loop.  `stats` reports the outcome, in `space.allocated_bytes` and
      * `space.was_refused`.  The call is ignored while the data file is being replaced. */
     void (*allocate)(struct log_store *, uint64_t bytes);
+    /* Lets the store change to the format in which an append needs only one flush (log_slots.h).
+     * The previous release cannot read that format.  Further calls do nothing.
+     *
+     * This function pointer is NULL in the in-memory store. */
+    void (*upgrade)(struct log_store *);
     void (*stats)(struct log_store *, struct log_stats *out);
     /* Writes the queued jobs, and frees the store.  Jobs that do not fit on the disk are dropped.
      * No callbacks are called. */

@@ -57,7 +57,8 @@ struct readonly_entry {
 };
 typedef bool readonly_entry_fn(void *arg, const struct readonly_entry *entry);
 /* Calls `fn` for each log entry from index `first` on, in order.  Missing entries do not stop the
- * scan.
+ * scan.  Like readonly_bounds, it includes entries that a power loss has left only in the log's
+ * slots, and returns ERR_CORRUPT if damage may hide such entries.
  *
  * One LMDB row holds several entries.  If a row is malformed, `fn` gets one call for the whole row,
  * with ERR_CORRUPT and the index of the row's last entry. */

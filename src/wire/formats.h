@@ -15,7 +15,7 @@
 
 enum {
     LOG_VERSION_OLDEST = 9,
-    LOG_VERSION_NEWEST = 9,
+    LOG_VERSION_NEWEST = 10,
     STATE_VERSION_OLDEST = 9,
     STATE_VERSION_NEWEST = 9,
     FRAME_VERSION_OLDEST = 10,
@@ -32,9 +32,13 @@ enum { PEER_CLUSTER_VERSION_MIN = 3 };
 #define OUTDATED_PEER "runs release 0.2.0, which cannot work beside " PACKAGE_VERSION
 #define OUTDATED_PEER_ADVICE "first upgrade all nodes to 0.3.0"
 
-/* The text in the metadata row `format` of the log file, and in that of the state file. */
+/* The text in the metadata row `format` of a new log file, and in that of the state file. */
 #define LOG_FORMAT "holdfast-log 9"
 #define STATE_FORMAT "holdfast-state 9"
+/* A log gets slots (log_slots.h), and with them this format, once its node has applied the cluster
+ * version below. */
+#define LOG_FORMAT_WITH_SLOTS "holdfast-log 10"
+enum { LOG_SLOTS_CLUSTER_VERSION = 4 };
 /* From this cluster version on, a change can have an author, which a reader of version 1 would take
  * for a part of the key.  So backups and snapshots then have version 2. */
 enum { ROW_STREAM_2_CLUSTER_VERSION = 3 };

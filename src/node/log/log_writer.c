@@ -14,7 +14,9 @@
 #include <base/slice.h>
 #include <node/shared/moving_average.h>
 #include <statemachine/statemachine.h>
+#include <statemachine/statemachine_members.h>
 #include <storage/meta_table.h>
+#include <wire/formats.h>
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -241,6 +243,15 @@ uint64_t log_writer_latest_ms(const struct node *node, uint64_t now_ms)
 {
     return max_u64(node->log_writer->last_write_duration_ms,
                    log_writer_oldest(node, now_ms).age_ms);
+}
+
+void log_writer_upgrade(struct node *node)
+{
+    /* An empty state reports the newest version, also if its node joins an older cluster. */
+    bool is_due = statemachine_applied(node->sm) > 0 &&
+                  statemachine_version(node->sm) >= LOG_SLOTS_CLUSTER_VERSION;
+    if (is_due && node->log->ops->upgrade != NULL)
+        node->log->ops->upgrade(node->log);
 }
 
 /* ---- deleting the oldest entries */

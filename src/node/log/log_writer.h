@@ -46,6 +46,10 @@ struct pending_write log_writer_oldest(const struct node *node, uint64_t now_ms)
  * write has already taken longer, returns the age of that write instead. */
 uint64_t log_writer_latest_ms(const struct node *node, uint64_t now_ms);
 
+/* Gives the log its faster format, once the cluster can no longer return to a release that does not
+ * read it. */
+void log_writer_upgrade(struct node *node);
+
 /* Schedules the deletion of the entries up to `base`. The next write of the log carries it out. */
 void log_writer_drop(struct node *node, raft_index base, raft_term base_term);
 /* Returns true if log_writer_drop has scheduled a deletion that has not yet been passed to the

@@ -22,7 +22,8 @@
 #include <base/blob.h>
 #include <base/log.h>
 #include <base/os/clock.h>
-#include <base/slice.h>
+#include <base/panic.h>
+#include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/loop_reader.h>
 #include <storage/lmdb_internals/lmdb_numbers.h>
@@ -36,6 +37,13 @@
 #include <lmdb.h>
 #include <stdlib.h>
 #include <sys/param.h>
+
+/* A write can run out of space at three steps, and a retry that gets past one step may fail at the
+ * next.  So allow three retries:
+ *   - for beginning the transaction;
+ *   - for reserving disk space for its pages;
+ *   - for writing those pages. */
+enum { RETRIES_MAX = 3 };
 
 static void add_unlisted(void *arg, uint64_t page)
 {
@@ -74,6 +82,7 @@ void committer_attach(struct committer *committer, const char *name, MDB_env *en
     committer->blocked = false;
     committer->can_reuse_freed = false;
     committer->n_unlisted = 0;
+    committer->fast_id = 0;
     committer->used_bytes = used_bytes;
     find_unlisted(committer, used_bytes);
     allocation_start(&committer->allocation, env);
@@ -117,7 +126,9 @@ static struct effect measure(const struct committer *committer, MDB_txn *txn)
      * transaction to `used` after it.  Solve that for `written`, and add the list of freed pages,
      * which the commit writes too. */
     uint64_t written = saturating_sub(used + freed, committer->used_bytes) + free_list_bytes(txn);
-    return (struct effect){ .used_bytes = used, .freed_bytes = freed, .written_bytes = written };
+    return (struct effect){ .used_bytes = used,
+                            .freed_bytes = freed,
+                            .written_bytes = written + committer->slot.size };
 }
 
 /* Reserves the disk blocks that `txn` will write (`effect->written_bytes`).  If the disk has too
@@ -148,6 +159,28 @@ static int lengthen_before_commit(struct committer *committer, uint64_t end, boo
     if (appends_pages)
         allocation_lengthen(&committer->allocation, committer->env, end);
     return 0;
+}
+
+void committer_make_fast(struct committer *committer, struct slice slot, uint64_t offset)
+{
+    committer->slot = slot;
+    committer->slot_offset = offset;
+}
+
+static int commit(struct committer *committer, struct lmdb_txn *txn)
+{
+    MDB_env *env = committer->env;
+    struct slice slot = committer->slot;
+    bool is_fast = slot.size > 0;
+    size_t id = mdb_txn_id(txn->txn);
+    if (is_fast)
+        lmdb_txn_fail(txn, files_write(lmdb_fd(env), slot.data, slot.size, committer->slot_offset));
+    mdb_env_set_flags(env, MDB_NOMETASYNC, is_fast);
+    int code = lmdb_txn_commit(txn);
+    mdb_env_set_flags(env, MDB_NOMETASYNC, false);
+    if (code == 0 && is_fast)
+        committer->fast_id = id;
+    return code;
 }
 
 /* Commits `txn`, or marks it as failed if there is not enough space.  A later `attempt` may use
@@ -197,7 +230,7 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
         withhold_freed_pages(committer, txn->txn);
     size_t map_pages = lmdb_private_limit_pages(env, allocated / page);
     uint64_t began_us = clock_monotonic_us();
-    if (lmdb_txn_commit(txn) != 0)
+    if (commit(committer, txn) != 0)
         committer->n_unlisted = unlisted_before;
     committer->commit_us += clock_monotonic_us() - began_us;
     lmdb_private_limit_pages(env, map_pages);
@@ -242,6 +275,7 @@ static struct lmdb_txn try_once(struct committer *committer, enum attempt attemp
     struct lmdb_txn txn = { 0 };
     uint64_t flushes = paced_flush_count();
     *effect = (struct effect){ 0 };
+    committer->slot = slice_of(NULL, 0);
     /* Even lmdb_txn_begin can need a new disk block, because it writes to LMDB's lock file.  So
      * reserve disk space around that call: begin_write reserves the space, and allocation_end_write
      * releases it. */
@@ -257,17 +291,28 @@ static struct lmdb_txn try_once(struct committer *committer, enum attempt attemp
     return txn;
 }
 
+static bool has_unflushed_meta_page(const struct committer *committer)
+{
+    MDB_envinfo info;
+    mdb_env_info(committer->env, &info);
+    return committer->fast_id != 0 && committer->fast_id == info.me_last_txnid;
+}
+
+static void note_commit(struct committer *committer, const struct effect *effect)
+{
+    if (!has_unflushed_meta_page(committer))
+        allocation_on_flush(&committer->allocation, committer->env);
+    allocation_on_commit(&committer->allocation, committer->env,
+                         saturating_sub(effect->used_bytes, committer->used_bytes),
+                         effect->freed_bytes);
+    committer->used_bytes = effect->used_bytes;
+}
+
 /* Tries to commit a transaction.  If the disk is full, frees some of the blocks that the store
  * holds in reserve, and tries again. */
 static struct lmdb_txn try_commit(struct committer *committer, enum attempt attempt,
                                   committer_build_fn *build, void *arg)
 {
-    /* try_once can run out of space at three steps, and a retry that gets past one step may fail at
-     * the next.  So allow three retries:
-     *   - for beginning the transaction;
-     *   - for reserving disk space for its pages;
-     *   - for writing those pages. */
-    enum { RETRIES_MAX = 3 };
     struct allocation *allocation = &committer->allocation;
     struct effect effect;
     struct lmdb_txn txn = try_once(committer, attempt, build, arg, &effect);
@@ -277,12 +322,8 @@ static struct lmdb_txn try_commit(struct committer *committer, enum attempt atte
             break;
         txn = try_once(committer, attempt, build, arg, &effect);
     }
-    if (txn.code == 0) {
-        allocation_on_commit(allocation, committer->env,
-                             saturating_sub(effect.used_bytes, committer->used_bytes),
-                             effect.freed_bytes);
-        committer->used_bytes = effect.used_bytes;
-    }
+    if (txn.code == 0)
+        note_commit(committer, &effect);
     return txn;
 }
 
@@ -353,8 +394,47 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
     return txn.code == 0;
 }
 
+bool committer_try_write(struct committer *committer, committer_build_fn *build, void *arg)
+{
+    struct effect effect;
+    if (try_once(committer, ATTEMPT_FIRST, build, arg, &effect).code != 0)
+        return false;
+    note_commit(committer, &effect);
+    committer->can_reuse_freed = false;
+    return true;
+}
+
+void committer_flush(struct committer *committer)
+{
+    int code = has_unflushed_meta_page(committer) ? mdb_env_sync(committer->env, 1) : 0;
+    if (code != 0)
+        panic(EXIT_STATUS_IO, "cannot flush the %s in %s: %s", committer->name,
+              lmdb_path(committer->env), mdb_strerror(code));
+    committer->fast_id = 0;
+}
+
+/* After a failed flush, Linux keeps a page in its cache, but no longer as dirty.  A plain flush
+ * would skip it, so the pages are written again. */
+int committer_flush_inherited(struct committer *committer)
+{
+    struct allocation *allocation = &committer->allocation;
+    MDB_env *env = committer->env;
+    uint64_t bytes = (uint64_t)LMDB_META_PAGES * lmdb_page_bytes(env);
+    for (int retries = 0;; retries++) {
+        bool may_write = allocation_begin_write(allocation, env, bytes);
+        int code = may_write ? lmdb_rewrite_meta_pages(env) : ENOSPC;
+        if (code == 0)
+            code = mdb_env_sync(env, 1);
+        allocation_end_write();
+        if (!lmdb_is_disk_full(code) || retries == RETRIES_MAX ||
+            !allocation_make_space(allocation, env, bytes, may_write ? code : 0))
+            return code;
+    }
+}
+
 void committer_maintain(struct committer *committer)
 {
+    committer_flush(committer);
     /* Any error is ignored here, because the next write will report it. */
     lmdb_release_readers(committer->env);
     allocation_maintain(&committer->allocation, committer->env);

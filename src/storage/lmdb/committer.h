@@ -5,6 +5,7 @@
 #define STORAGE_LMDB_COMMITTER_H
 
 #include <base/err.h>
+#include <base/slice.h>
 #include <storage/lmdb/lmdb_txn.h>
 #include <storage/lmdb/space/allocation.h>
 
@@ -45,6 +46,10 @@ struct committer {
     bool can_reuse_freed;
     size_t *unlisted; /* The numbers of the free pages that are not yet in LMDB's free list. */
     size_t n_unlisted;
+    /* What committer_make_fast has asked for in the current attempt.  It is empty otherwise. */
+    struct slice slot;
+    uint64_t slot_offset;
+    size_t fast_id; /* The transaction id of the last fast commit, or 0 after committer_flush. */
 };
 
 /* A store's file keeps some space in reserve, so that deletes work even when the store is full.  A
@@ -73,11 +78,26 @@ void committer_fini(struct committer *committer);
  * no space for it now.  Any other failure ends the process. */
 MUST_CHECK bool committer_write(struct committer *committer, enum attempt first,
                                 committer_build_fn *build, void *arg);
+/* Like committer_write, for a transaction that is not urgent.  It makes one attempt, and a failure
+ * does not count as being blocked. */
+MUST_CHECK bool committer_try_write(struct committer *committer, committer_build_fn *build,
+                                    void *arg);
+
+/* A committer_build_fn may call this to get a *fast* commit, whose meta page is not flushed until
+ * the next commit or committer_flush.  The commit also writes `slot` at `offset` of the file, from
+ * which the store must be able to repeat the transaction after a power loss. */
+void committer_make_fast(struct committer *committer, struct slice slot, uint64_t offset);
+/* Flushes the meta page of the last commit, if that was fast.  A failure ends the process. */
+void committer_flush(struct committer *committer);
+/* Makes the fast commits of an earlier process durable, also if that process has seen a flush fail.
+ * Returns 0 or an errno. */
+MUST_CHECK int committer_flush_inherited(struct committer *committer);
+
 /* Lets LMDB reuse the pages that the last write freed.  LMDB reuses freed pages only after a
  * further commit, so this function commits an empty transaction if necessary. */
 void committer_release_pages(struct committer *committer);
-/* Call when the writer thread is idle.  Clears the LMDB reader slots of dead processes, and
- * allocates the disk space that the event loop has asked for with allocation_request. */
+/* Call when the writer thread is idle.  Flushes, clears the LMDB reader slots of dead processes,
+ * and allocates the disk space that the event loop has asked for with allocation_request. */
 void committer_maintain(struct committer *committer);
 
 /* A store's statistics.  Only the writer thread updates them, and the event loop reads them. */

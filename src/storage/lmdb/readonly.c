@@ -10,6 +10,7 @@
 #include <storage/format_version.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/log/log_row.h>
+#include <storage/lmdb/log/log_slots.h>
 #include <storage/lmdb/meta_read.h>
 #include <storage/lmdb/state/long_keys.h>
 #include <storage/lmdb/state/state_env.h>
@@ -47,6 +48,10 @@ struct readonly {
     struct state_env view_env;
     /* The store that readonly_store returns.  It is NULL until the first call. */
     struct state_store *view;
+    /* What the log's slots add to the current read transaction, or NULL if they are not read yet.
+     * `hidden_err` is the result of reading them. */
+    struct hidden_commits *hidden;
+    enum err hidden_err;
 };
 
 /* The memory map covers the file plus this many bytes, in case a running node extends the file.  We
@@ -173,6 +178,8 @@ void readonly_end(struct readonly *readonly)
     if (readonly->txn != NULL)
         mdb_txn_abort(readonly->txn);
     readonly->txn = NULL;
+    free(readonly->hidden);
+    readonly->hidden = NULL;
 }
 
 enum { LOG_DATABASE = 1 };
@@ -257,12 +264,68 @@ bool readonly_number(struct readonly *readonly, const char *key, uint64_t *out)
 
 /* ---- Reading the log's entries */
 
+/* Returns the index of the last entry in the log's rows, even if earlier rows are damaged. */
+static raft_index last_in_rows(struct readonly *readonly)
+{
+    MDB_cursor *cursor;
+    MDB_val key;
+    raft_index last = 0;
+    readonly_number(readonly, "base_index", &last);
+    if (mdb_cursor_open(readonly->txn, readonly->dbis[LOG_DATABASE], &cursor) != 0)
+        return last;
+    if (mdb_cursor_get(cursor, &key, NULL, MDB_LAST) == 0)
+        last = log_key_index(slice_of_val(key));
+    mdb_cursor_close(cursor);
+    return last;
+}
+
+/* Sets readonly->hidden to the commits that the next start of the node would take from the slots.
+ */
+static enum err read_slots(struct readonly *readonly)
+{
+    struct log_slots slots;
+    MDB_envinfo info;
+    if (readonly->hidden != NULL)
+        return readonly->hidden_err;
+    readonly->hidden = memory_new(sizeof *readonly->hidden);
+    enum err err = log_slots_find(readonly->txn, readonly->dbis[TABLE_META], &slots);
+    if (err == OK)
+        err = log_slots_read(&slots, readonly->env, last_in_rows(readonly), readonly->hidden);
+    /* A running node has no hidden commits, and its slots can be far ahead of this transaction. */
+    mdb_env_info(readonly->env, &info);
+    if (info.me_last_txnid != mdb_txn_id(readonly->txn)) {
+        readonly->hidden->n = 0;
+        err = OK;
+    }
+    return readonly->hidden_err = err;
+}
+
 struct entries_visit {
     raft_index first;
     readonly_entry_fn *fn;
     void *arg;
     struct log_joiner joiner;
+    bool is_stopped; /* True once `fn` has returned false. */
 };
+
+static bool visit_entry(struct entries_visit *visit, const struct readonly_entry *entry)
+{
+    visit->is_stopped = !visit->fn(visit->arg, entry);
+    return !visit->is_stopped;
+}
+
+static bool visit_records(struct entries_visit *visit, struct log_row row)
+{
+    while (row.first <= row.last && !visit->is_stopped) {
+        struct readonly_entry entry = { .index = row.first };
+        entry.bytes = log_row_take(&row);
+        if (entry.index < visit->first)
+            continue;
+        entry.err = record_decode(entry.index, entry.bytes, &entry.record);
+        visit_entry(visit, &entry);
+    }
+    return !visit->is_stopped;
+}
 
 static bool visit_entries(void *arg, MDB_val key, MDB_val value)
 {
@@ -284,31 +347,27 @@ static bool visit_entries(void *arg, MDB_val key, MDB_val value)
          * `visit->first` past the batch, so that its other values are skipped and the damage is
          * reported only once. */
         visit->first = last + 1;
-        return visit->fn(visit->arg, &entry);
+        return visit_entry(visit, &entry);
     }
-    while (row.first <= row.last) {
-        entry = (struct readonly_entry){ .index = row.first };
-        entry.bytes = log_row_take(&row);
-        if (entry.index < visit->first)
-            continue;
-        entry.err = record_decode(entry.index, entry.bytes, &entry.record);
-        if (!visit->fn(visit->arg, &entry))
-            return false;
-    }
-    return true;
+    return visit_records(visit, row);
 }
 
 enum err readonly_entries(struct readonly *readonly, raft_index first, readonly_entry_fn *fn,
                           void *arg)
 {
-    struct entries_visit visit = { first, fn, arg, { 0 } };
+    struct entries_visit visit = { .first = first, .fn = fn, .arg = arg };
     unsigned char key[LOG_KEY_SIZE];
     enum err err = visit_all(readonly, readonly->dbis[LOG_DATABASE], log_key(first, 0, key),
                              visit_entries, &visit);
     if (err == OK && visit.joiner.missing > 0)
         err = ERR_CORRUPT;
     log_joiner_clear(&visit.joiner);
-    return err;
+    if (err != OK || visit.is_stopped)
+        return err;
+    err = read_slots(readonly);
+    for (unsigned i = 0; i < readonly->hidden->n; i++)
+        visit_records(&visit, readonly->hidden->rows[i]);
+    return visit.is_stopped ? OK : err;
 }
 
 enum err readonly_bounds(struct readonly *readonly, raft_index *first, raft_index *last)
@@ -320,7 +379,15 @@ enum err readonly_bounds(struct readonly *readonly, raft_index *first, raft_inde
         return lmdb_err(code);
     code = log_rows_bounds(cursor, first, last, &(uint32_t){ 0 });
     mdb_cursor_close(cursor);
-    return code == MDB_NOTFOUND ? OK : lmdb_err(code);
+    if (code != 0 && code != MDB_NOTFOUND)
+        return lmdb_err(code);
+    enum err err = read_slots(readonly);
+    const struct hidden_commits *hidden = readonly->hidden;
+    if (hidden->n > 0) {
+        *first = *first != 0 ? *first : hidden->rows[0].first;
+        *last = hidden->rows[hidden->n - 1].last;
+    }
+    return err;
 }
 
 /* ---- Reading the state's tables */
@@ -393,6 +460,7 @@ enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out)
     MDB_envinfo info;
     MDB_stat stat;
     struct stat file;
+    struct log_slots slots;
     int fd = lmdb_fd(readonly->env), code = 0;
     *out = (struct readonly_stats){ 0 };
     if (fstat(fd, &file) != 0)
@@ -403,6 +471,9 @@ enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out)
     out->page_bytes = lmdb_page_bytes(readonly->env);
     out->file_bytes = (uint64_t)file.st_size;
     out->used_bytes = lmdb_used_bytes(readonly->txn, readonly->dbis, readonly->n);
+    if (readonly->which == READONLY_LOG &&
+        log_slots_find(readonly->txn, readonly->dbis[TABLE_META], &slots) == OK && slots.dbi != 0)
+        out->used_bytes += LOG_SLOTS_FILE_BYTES + out->page_bytes; /* One page has their key. */
     for (size_t i = 0; code == 0 && i < readonly->n && i < STATE_TABLES; i++) {
         code = mdb_stat(readonly->txn, readonly->dbis[i], &stat);
         out->entries[i] = stat.ms_entries;

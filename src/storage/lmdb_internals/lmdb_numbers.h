@@ -11,6 +11,8 @@ enum {
     LMDB_META_PAGES = 2,
     /* A page begins with a header.  A value that spans several pages has only one such header. */
     LMDB_PAGE_HEADER_BYTES = 16,
+    /* A file has the page size of the machine that created it, up to this limit. */
+    LMDB_PAGE_BYTES_MAX = 32 * 1024,
 };
 
 #endif

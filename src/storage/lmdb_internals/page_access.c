@@ -5,13 +5,19 @@
  * order. */
 #include <storage/lmdb_internals/page_access.h>
 
+#include <base/blob.h>
+#include <base/os/descriptors.h>
 #include <base/os/mapped_files.h>
+#include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>
+#include <storage/lmdb_internals/lmdb_numbers.h>
 #include <storage/lmdb_internals/page_format.h>
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -35,6 +41,32 @@ uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n)
     for (size_t i = 0; i < n; i++)
         bytes += database_bytes(txn, dbis[i]);
     return bytes;
+}
+
+bool lmdb_locate_large_value(MDB_env *env, MDB_val value, uint64_t *offset)
+{
+    const struct page *page = (const void *)((const char *)value.mv_data - PAGE_HEADER_SIZE);
+    uint32_t page_size = lmdb_page_bytes(env);
+    unsigned char in_file[PAGE_HEADER_SIZE];
+    size_t got;
+    *offset = page->number * page_size + PAGE_HEADER_SIZE;
+    /* Only the page itself tells its number.  If that is damaged, it leads to another header. */
+    return page->flags == PAGE_OVERFLOW &&
+           page->n == howmany(PAGE_HEADER_SIZE + value.mv_size, page_size) &&
+           descriptors_read_at(lmdb_fd(env), in_file, sizeof in_file, page->number * page_size,
+                               &got) == 0 &&
+           got == sizeof in_file && memcmp(in_file, page, sizeof in_file) == 0;
+}
+
+int lmdb_rewrite_meta_pages(MDB_env *env)
+{
+    size_t size = (size_t)LMDB_META_PAGES * lmdb_page_bytes(env), got;
+    void *pages = memory_new(size);
+    int code = descriptors_read_at(lmdb_fd(env), pages, size, 0, &got);
+    if (code == 0)
+        code = files_write(lmdb_fd(env), pages, got, 0);
+    free(pages);
+    return code;
 }
 
 /* ---- The list of free pages */

@@ -23,7 +23,7 @@ enum {
     NODE_BIG = 1,
     NODE_TREE = 2, /* The node's value is a struct tree, which describes a database. */
     PAGE_SIZE_MIN = 512,
-    PAGE_SIZE_MAX = 32 * 1024,
+    PAGE_SIZE_MAX = LMDB_PAGE_BYTES_MAX,
     PAGE_HEADER_SIZE = LMDB_PAGE_HEADER_BYTES,
     NODE_HEADER_SIZE = 8,
     KEY_MAX = 511,

@@ -1,5 +1,6 @@
 /* log_lmdb.c - the log store on LMDB.  Its environment has two databases: `log` for the entries
- * (log_row.h), and `meta` for the term, the vote and other rows of text.
+ * (log_row.h), and `meta` for the term, the vote and other rows of text.  From format 10 on, a
+ * third holds the slots that save an append its second flush (log_slots.h).
  *
  * The writer thread commits all queued jobs in one transaction, and completes them only when that
  * commit is on the disk.  The event loop reads only durable data, in a transaction that the writer
@@ -17,19 +18,19 @@
 #include <raft/raft.h>
 #include <storage/crash_point.h>
 #include <storage/datadir/data_directory.h>
-#include <storage/files.h>
-#include <storage/lmdb/bulk_load.h>
 #include <storage/lmdb/committer.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/lmdb_txn.h>
+#include <storage/lmdb/log/log_copy.h>
 #include <storage/lmdb/log/log_row.h>
+#include <storage/lmdb/log/log_slots.h>
 #include <storage/lmdb/loop_reader.h>
 #include <storage/lmdb/meta_read.h>
 #include <storage/lmdb/page_waits.h>
 #include <storage/lmdb/space/allocation.h>
+#include <storage/lmdb/space/data_file.h>
 #include <storage/lmdb/space/pinned_pages.h>
-#include <storage/lmdb_internals/env_files.h>
-#include <storage/lmdb_internals/page_check.h>
+#include <storage/lmdb_internals/lmdb_numbers.h>
 #include <storage/lmdb_internals/reader_table.h>
 #include <storage/lmdb_stores.h>
 #include <storage/log_store.h>
@@ -40,7 +41,9 @@
 #include <storage/writer_thread.h>
 #include <wire/log_record.h>
 
+#include <errno.h>
 #include <lmdb.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -48,6 +51,10 @@
  * limit keeps LMDB from spilling dirty pages to the file before we have checked for disk space.
  * Spilling would begin at about 512 MiB. */
 enum { TRANSACTION_BYTES_MAX = 64 * 1024 * 1024 };
+
+/* LMDB numbers the databases in the order of their opening, so these handles stay valid when a
+ * defragmentation replaces the environment. */
+enum { LOG_DBI = LMDB_RESERVED_HANDLES, META_DBI };
 
 struct bounds {
     raft_index compacted; /* The index of the last entry that was compacted away, or 0. */
@@ -74,7 +81,6 @@ struct log_lmdb {
      * The two differ after a defragmentation: `env` is then the new file, while `reading` stays on
      * the old file until the event loop next calls log_drain. */
     MDB_env *env;
-    MDB_dbi log, meta; /* These handles are valid in both `env` and `reading`. */
     struct rewrite rewrite;
     /* `retire` is a job for the writer thread: close `retired`, the environment that a
      * defragmentation has replaced. */
@@ -84,7 +90,12 @@ struct log_lmdb {
     struct commit_stats stats;
     struct committer committer;
 
-    struct bounds bounds; /* Only the writer thread uses `bounds` and `single_pages`. */
+    atomic_bool wants_slots;
+
+    /* Only the writer thread uses the fields from here to `single_pages`. */
+    struct bounds bounds;
+    struct log_slots slots;
+    struct slot_draft draft;
     /* True if the current transaction must split large rows into LMDB values of at most one page.
      * It is set when the file has too few adjacent free pages, which a larger value needs. */
     bool single_pages;
@@ -102,112 +113,28 @@ static struct log_lmdb *self(struct log_store *store)
     return (struct log_lmdb *)store;
 }
 
-/* ---- Defragmenting: copy the log, verify the copy, and rename it over the original.
- *
- * Both files have the same rows, so it does not matter which one a crash leaves.  The rename is
- * durable before the next commit, which goes only to the new file. */
-
-#define COPY_FILE "copy.mdb"
-#define COPY_LOCK_FILE "copy.lock"
-
-/* The defragmented copy of the log gets this much spare space.  Deleting entries needs free pages,
- * and must still work if the disk fills up right after the copy is made. */
-enum { SPARE_BYTES = DISK_RESERVE_BYTES / 8 };
-
-/* Removes a copy of the log that a failure or a crash has left behind.  Returns 0 or an errno. */
-static int remove_copy(const char *path)
-{
-    int code = 0;
-    if (files_exist(path, COPY_FILE))
-        files_remove(&code, path, COPY_FILE);
-    if (files_exist(path, COPY_LOCK_FILE))
-        files_remove(&code, path, COPY_LOCK_FILE);
-    return code;
-}
-
-static void copy_database(void *arg, struct slice name)
-{
-    struct bulk_load *load = arg;
-    char text[META_KEY_MAX];
-    snprintf(text, sizeof text, "%.*s", (int)name.size, (const char *)name.data);
-    load->dbis[0] = lmdb_txn_database(&load->txn, text, MDB_CREATE);
-}
-
-static void copy_row(void *arg, struct slice key, struct slice value)
-{
-    struct bulk_load *load = arg;
-    unsigned char *out = lmdb_txn_reserve(&load->txn, load->dbis[0], key, value.size, true);
-    if (out != NULL)
-        slice_copy(out, value);
-    load->pending_bytes += value.size;
-    bulk_load_commit_if_due(load);
-}
-
-static enum err copy_log(MDB_env *env, const char *path, uint64_t used_bytes)
-{
-    struct bulk_load load;
-    const struct page_visitor visitor = { copy_database, copy_row, .arg = &load };
-    int code = remove_copy(path);
-    /* Allocate the copy's lock file now.  Once the copy has been renamed over the log, a lack of
-     * space for the lock file would be fatal. */
-    if (code == 0)
-        code = env_files_allocate_lock(path, COPY_LOCK_FILE);
-    if (code != 0)
-        return lmdb_err(code);
-    bulk_load_open(&load, path, COPY_FILE, lmdb_map_bytes(env), used_bytes + SPARE_BYTES);
-    enum err err = pages_check(lmdb_fd(env), &visitor);
-    if (err == OK)
-        err = bulk_load_finish(&load, SPARE_BYTES);
-    if (err == OK && pages_check(load.fd, &(struct page_visitor){ 0 }) != OK)
-        err = ERR_IO;
-    bulk_load_close(&load);
-    return err;
-}
-
-/* Replaces the log with a defragmented copy.  On success, `env` still reads the old file, and must
- * not be written again.  On error, nothing has changed. */
-static enum err log_rewrite(MDB_env *env, const char *path, uint64_t used_bytes,
-                            enum shortage *shortage)
-{
-    int code = 0;
-    enum err err = copy_log(env, path, used_bytes);
-    if (err != OK) {
-        *shortage = lmdb_shortage(path);
-        if (remove_copy(path) != 0)
-            log_warn("cannot remove the incomplete copy of a failed defragmentation", "path=%s",
-                     path);
-        return err;
-    }
-    /* Replace data.mdb before lock.mdb.  A tool may open the log at any moment, and LMDB opens
-     * lock.mdb first.  So a tool that gets the new lock file is sure to get the new data too. */
-    files_move(&code, path, COPY_FILE, "data.mdb");
-    /* Replace the lock file too.  The old LMDB environment is still open, and the new one must not
-     * share a lock file with it. */
-    files_move(&code, path, COPY_LOCK_FILE, "lock.mdb");
-    files_sync(&code, path, ".");
-    if (code != 0)
-        panic(EXIT_STATUS_IO, "cannot replace the log in %s: %s", path, mdb_strerror(code));
-    return OK;
-}
-
 /* ---- Writing, on the writer thread */
 
 static void erase_all(struct log_lmdb *log, struct lmdb_txn *txn)
 {
     if (log->bounds.first <= log->bounds.last)
-        lmdb_txn_clear(txn, log->log);
+        lmdb_txn_clear(txn, LOG_DBI);
+    log->slots.erasures++;
     log->bounds.first = log->bounds.compacted + 1;
     log->bounds.last = log->bounds.compacted;
 }
 
 static void erase_from(struct log_lmdb *log, struct lmdb_txn *txn, raft_index first)
 {
+    if (first > log->bounds.last)
+        return;
     if (first <= log->bounds.first) {
         erase_all(log, txn);
-    } else if (first <= log->bounds.last) {
-        log->bounds.next_part = log_rows_truncate(txn, log->log, first, log->bounds.last);
-        log->bounds.last = first - 1;
+        return;
     }
+    log->bounds.next_part = log_rows_truncate(txn, LOG_DBI, first, log->bounds.last);
+    log->bounds.last = first - 1;
+    log->slots.erasures++;
 }
 
 /* Compacts the log up to job->base.  The file does not shrink, but new entries reuse the freed
@@ -219,14 +146,14 @@ static void move_base(struct log_lmdb *log, struct lmdb_txn *txn, const struct l
     struct meta_put rows[BASE_ROWS];
     meta_of_base(job->base, job->base_term, rows);
     for (unsigned i = 0; i < BASE_ROWS; i++)
-        lmdb_txn_put_meta(txn, log->meta, &rows[i]);
+        lmdb_txn_put_meta(txn, META_DBI, &rows[i]);
     crash_point("log: base put, entries still there");
     log->bounds.compacted = job->base;
     if (job->base >= log->bounds.last) {
         erase_all(log, txn);
         return;
     }
-    log_rows_drop(txn, log->log, job->base);
+    log_rows_drop(txn, LOG_DBI, job->base);
     log->bounds.first = job->base + 1;
     crash_point("log: head erased");
 }
@@ -238,7 +165,7 @@ static void write_entries(struct log_lmdb *log, struct lmdb_txn *txn, const stru
     ASSERT(job->first == log->bounds.last + 1);
     for (uint32_t i = 0; i < job->n; i++)
         *bytes += job->entries[i].record.size;
-    log_rows_append(txn, log->log, &log->bounds.next_part, job, log->single_pages);
+    log_rows_append(txn, LOG_DBI, &log->bounds.next_part, job, log->single_pages);
     log->bounds.last = job->first + job->n - 1;
 }
 
@@ -252,12 +179,12 @@ static void write_job(struct log_lmdb *log, struct lmdb_txn *txn, const struct l
     if (job->save_vote) {
         struct meta_put rows[VOTE_ROWS];
         meta_of_vote(job->term, job->vote, rows);
-        lmdb_txn_put_meta(txn, log->meta, &rows[0]);
+        lmdb_txn_put_meta(txn, META_DBI, &rows[0]);
         crash_point("log: term put, vote not yet");
-        lmdb_txn_put_meta(txn, log->meta, &rows[1]);
+        lmdb_txn_put_meta(txn, META_DBI, &rows[1]);
     }
     for (uint32_t i = 0; i < job->n_meta; i++)
-        lmdb_txn_put_meta(txn, log->meta, &job->meta[i]);
+        lmdb_txn_put_meta(txn, META_DBI, &job->meta[i]);
 }
 
 static bool is_log_job(const struct log_lmdb *log, const struct job_link *link)
@@ -265,11 +192,32 @@ static bool is_log_job(const struct log_lmdb *log, const struct job_link *link)
     return link != NULL && link != &log->rewrite.link && link != &log->retire;
 }
 
+static bool only_appends(const struct log_lmdb *log, const struct log_job *job)
+{
+    return job->n > 0 && job->first == log->bounds.last + 1 && job->base == 0 && !job->save_vote &&
+           job->n_meta == 0;
+}
+
+static uint64_t used_bytes(const struct log_lmdb *log, struct lmdb_txn *txn)
+{
+    const MDB_dbi dbis[] = { LOG_DBI, META_DBI, log->slots.dbi };
+    return lmdb_txn_used_bytes(txn, dbis, log->slots.dbi != 0 ? 3 : 2);
+}
+
+static void make_fast(struct log_lmdb *log, struct lmdb_txn *txn)
+{
+    uint64_t offset;
+    struct slice slot = slot_draft_finish(&log->draft, &log->slots, txn->txn, &offset);
+    committer_make_fast(&log->committer, slot, offset);
+}
+
 /* The jobs that are written in one transaction (group commit): those from `first` up to, but
  * excluding, `end`. */
 struct group {
     struct log_lmdb *log;
     struct bounds before;
+    uint64_t erasures_before;
+    bool is_replay; /* True if the entries come from a slot, and so may have been acknowledged. */
     const struct job_link *first, *end;
     uint64_t entries, bytes, used;
 };
@@ -279,6 +227,9 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
     struct group *group = arg;
     struct log_lmdb *log = group->log;
     log->bounds = group->before;
+    log->slots.erasures = group->erasures_before;
+    log->draft.count = 0;
+    bool is_fast = log->slots.dbi != 0 && attempt == ATTEMPT_FIRST && !group->is_replay;
     log->single_pages = attempt >= ATTEMPT_SINGLE_PAGES;
     /* ATTEMPT_ALL_SPACE and later attempts are last resorts on a full disk.  In those attempts,
      * write only the group's first job, which may fit where the whole group does not. */
@@ -287,67 +238,91 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
     group->end = group->first;
     do {
         const struct log_job *job = (const struct log_job *)group->end;
+        is_fast = is_fast && only_appends(log, job) && slot_draft_add(&log->draft, job);
         write_job(log, txn, job, &group->bytes);
         group->entries += job->n;
         group->end = STAILQ_NEXT(group->end, next);
     } while (is_log_job(log, group->end) && !alone &&
              group->bytes < memory_budget(TRANSACTION_BYTES_MAX));
-    group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]){ log->log, log->meta }, 2);
+    if (log->slots.dbi != 0 && log->slots.erasures != group->erasures_before)
+        log_slots_save_erasures(&log->slots, txn, META_DBI);
+    if (is_fast && txn->code == 0)
+        make_fast(log, txn);
+    group->used = used_bytes(log, txn);
     crash_point("log: before commit");
     /* A node must be able to vote and to compact even if its log is out of space.  The log's file
      * keeps a small reserve of space for that.  Returning MAY_USE_RESERVE lets a transaction
      * without new entries use it. */
-    if (group->entries == 0)
+    if (group->entries == 0 || group->is_replay)
         return MAY_USE_RESERVE;
     return group->used;
 }
 
-static void write_jobs(struct log_lmdb *log, struct job_list *jobs, struct job_list *done)
+/* Returns false, with nothing changed, if there is no space. */
+static bool commit_group(struct log_lmdb *log, struct group *group)
 {
-    struct group group = { .log = log, .before = log->bounds, .first = STAILQ_FIRST(jobs) };
-    if (!committer_write(&log->committer, ATTEMPT_FIRST, build_group, &group)) {
-        log->bounds = group.before;
-        return;
+    group->log = log;
+    group->before = log->bounds;
+    group->erasures_before = log->slots.erasures;
+    if (!committer_write(&log->committer, ATTEMPT_FIRST, build_group, group)) {
+        log->bounds = group->before;
+        log->slots.erasures = group->erasures_before;
+        return false;
     }
     crash_point("log: after commit");
+    commit_stats_add(&log->stats, group->entries, group->bytes, log->committer.commit_us,
+                     group->used);
+    return true;
+}
+
+static void write_jobs(struct log_lmdb *log, struct job_list *jobs, struct job_list *done)
+{
+    struct group group = { .first = STAILQ_FIRST(jobs) };
+    if (!commit_group(log, &group))
+        return;
     while (STAILQ_FIRST(jobs) != group.end) {
         struct job_link *link = job_list_pop(jobs);
         STAILQ_INSERT_TAIL(done, link, next);
     }
-    commit_stats_add(&log->stats, group.entries, group.bytes, log->committer.commit_us, group.used);
 }
 
-/* Opens the two databases of log->env, and prepares the environment for reading and writing.
- * Returns 0 or LMDB's error code. */
-static int open_databases(struct log_lmdb *log, MDB_dbi *entries, MDB_dbi *meta)
+/* Opens the databases of log->env, and locates the slots.  Returns 0 or LMDB's error code. */
+static int open_databases(struct log_lmdb *log)
 {
     struct lmdb_txn txn;
     lmdb_txn_begin(&txn, log->env);
-    *entries = lmdb_txn_database(&txn, "log", 0);
-    *meta = lmdb_txn_database(&txn, "meta", 0);
-    uint64_t used = lmdb_txn_used_bytes(&txn, (MDB_dbi[]){ *entries, *meta }, 2);
-    atomic_store(&log->stats.used_bytes, used);
-    int code = lmdb_txn_commit(&txn);
+    MDB_dbi entries = lmdb_txn_database(&txn, "log", 0);
+    MDB_dbi meta = lmdb_txn_database(&txn, "meta", 0);
+    ASSERT(txn.code != 0 || (entries == LOG_DBI && meta == META_DBI));
+    if (txn.code == 0 && log_slots_find(txn.txn, meta, &log->slots) != OK)
+        lmdb_txn_fail(&txn, MDB_CORRUPTED);
+    log->stats.used_bytes = used_bytes(log, &txn);
+    return lmdb_txn_commit(&txn);
+}
+
+/* Prepares log->env for reading and writing.  Returns 0 or LMDB's error code. */
+static int attach(struct log_lmdb *log)
+{
+    int code = open_databases(log);
     if (code == 0)
         code = loop_reader_attach(log->env);
     if (code == 0)
-        committer_attach(&log->committer, "log", log->env, used);
+        committer_attach(&log->committer, "log", log->env, log->stats.used_bytes);
     return code;
 }
 
 static enum err replace_file(struct log_lmdb *log)
 {
     struct error_text why;
-    MDB_dbi entries, meta;
-    enum err err = log_rewrite(log->env, log->path, log->stats.used_bytes, &log->rewrite.shortage);
+    enum err err =
+        log_copy_replace(log->env, log->path, log->stats.used_bytes, &log->rewrite.shortage);
     if (err != OK)
         return err;
     if (lmdb_env_open(log->path, lmdb_map_bytes(log->env), false, &log->env, &why) != OK)
         panic(EXIT_STATUS_IO, "%s", why.text);
-    int code = open_databases(log, &entries, &meta);
+    int code = attach(log);
     if (code != 0)
         lmdb_txn_panic(log->env, code, "log");
-    ASSERT(entries == log->log && meta == log->meta);
     return OK;
 }
 
@@ -370,9 +345,39 @@ static void work(void *arg, struct job_list *jobs, struct job_list *done)
     STAILQ_INSERT_TAIL(done, link, next);
 }
 
+static uint64_t build_slots(void *arg, struct lmdb_txn *txn, enum attempt)
+{
+    const struct log_lmdb *log = arg;
+    uint64_t others = used_bytes(log, txn);
+    log_slots_create(txn, META_DBI);
+    return others + LOG_SLOTS_FILE_BYTES;
+}
+
+/* Without space, the log stays as it is, and the next idle moment brings another attempt. */
+static void add_slots(struct log_lmdb *log)
+{
+    if (!committer_try_write(&log->committer, build_slots, log))
+        return;
+    int code = open_databases(log);
+    if (code != 0)
+        lmdb_txn_panic(log->env, code, "log");
+}
+
 static void on_idle(void *arg)
 {
-    committer_maintain(&self(arg)->committer);
+    struct log_lmdb *log = arg;
+    committer_maintain(&log->committer);
+    if (log->wants_slots && log->slots.dbi == 0)
+        add_slots(log);
+}
+
+static void log_upgrade(struct log_store *store)
+{
+    struct log_lmdb *log = self(store);
+    if (log->wants_slots)
+        return;
+    log->wants_slots = true;
+    writer_request_idle(log->writer);
 }
 
 static void log_allocate(struct log_store *store, uint64_t bytes)
@@ -434,7 +439,7 @@ static void log_drain(struct log_store *store, log_done_fn *done, void *arg)
 static enum err begin(struct log_lmdb *log)
 {
     log->txn = loop_reader_begin(log->reading);
-    int code = log->cursor == NULL ? mdb_cursor_open(log->txn, log->log, &log->cursor)
+    int code = log->cursor == NULL ? mdb_cursor_open(log->txn, LOG_DBI, &log->cursor)
                                    : mdb_cursor_renew(log->txn, log->cursor);
     if (code != 0)
         loop_reader_end(log->reading);
@@ -511,7 +516,7 @@ static enum err term_at(void *log, raft_index index, raft_term *term)
 static enum err get_number(struct log_lmdb *log, const char *key, uint64_t *number)
 {
     char text[META_TEXT_MAX];
-    enum err err = meta_get_row(log->txn, log->meta, key, text);
+    enum err err = meta_get_row(log->txn, META_DBI, key, text);
     if (err != OK)
         return err;
     return text_read_number(slice_text(text), number) ? OK : ERR_CORRUPT;
@@ -546,7 +551,7 @@ static enum err boot_within(struct log_lmdb *log, struct log_boot *out)
     char text[META_TEXT_MAX];
     enum err err = get_number(log, "term", &out->term);
     if (err == OK)
-        err = meta_get_row(log->txn, log->meta, "vote", text);
+        err = meta_get_row(log->txn, META_DBI, "vote", text);
     if (err == OK && !text_read_id(slice_text(text), &out->vote))
         err = ERR_CORRUPT;
     if (err == OK)
@@ -574,7 +579,7 @@ static enum err log_meta_get(struct log_store *store, const char *key, char *out
 {
     struct log_lmdb *log = self(store);
     log->txn = loop_reader_begin(log->reading);
-    enum err err = meta_get_row(log->txn, log->meta, key, out);
+    enum err err = meta_get_row(log->txn, META_DBI, key, out);
     loop_reader_end(log->reading);
     /* Exit instead of returning an error, so that no caller can mistake a damaged row for an absent
      * one. */
@@ -608,6 +613,8 @@ static void log_close(struct log_store *store)
     struct job_list left = STAILQ_HEAD_INITIALIZER(left);
     if (log->writer != NULL)
         writer_close(log->writer, &left);
+    if (log->committer.env != NULL)
+        committer_flush(&log->committer);
     for (struct job_link *link; (link = job_list_pop(&left)) != NULL;)
         if (is_log_job(log, link))
             log_job_free((struct log_job *)link);
@@ -632,17 +639,53 @@ static const struct log_store_ops ops = {
     .meta_get = log_meta_get,
     .rewrite = log_submit_rewrite,
     .allocate = log_allocate,
+    .upgrade = log_upgrade,
     .stats = log_stats_get,
     .close = log_close,
 };
+
+/* Commits a slot's entries again.  Returns false if there is no space. */
+static bool replay(struct log_lmdb *log, struct log_row row)
+{
+    struct log_job *job = log_job_new((uint32_t)(row.last - row.first + 1), 0);
+    job->first = row.first;
+    for (uint32_t i = 0; i < job->n; i++)
+        job->entries[i].record = log_row_take(&row);
+    bool fits = commit_group(log, &(struct group){ .is_replay = true, .first = &job->link });
+    if (fits)
+        log_info("took entries from a slot of the log", "path=%s first=%llu entries=%u", log->path,
+                 (unsigned long long)job->first, job->n);
+    log_job_free(job);
+    return fits;
+}
+
+/* Brings back the last commits, if a power loss has hidden them. */
+static enum err replay_slots(struct log_lmdb *log, struct error_text *why)
+{
+    struct hidden_commits *hidden = memory_new(sizeof *hidden);
+    enum err err = log_slots_read(&log->slots, log->env, log->bounds.last, hidden);
+    int code = err == OK ? committer_flush_inherited(&log->committer) : 0;
+    bool is_map_full = log->stats.used_bytes + DATA_FILE_INCREMENT_BYTES > lmdb_map_bytes(log->env);
+    for (unsigned i = 0; err == OK && code == 0 && i < hidden->n; i++)
+        if (!replay(log, hidden->rows[i]))
+            code = is_map_full ? MDB_MAP_FULL : ENOSPC;
+    free(hidden);
+    if (err == ERR_CORRUPT)
+        return storage_fail(why, err,
+                            "the log in %.300s has lost entries after %llu; " DAMAGE_ADVICE,
+                            log->path, (unsigned long long)log->bounds.last);
+    if (err != OK)
+        return storage_fail_code(why, EIO, "read", log->path);
+    return code == 0 ? OK : storage_fail_code(why, code, "write", log->path);
+}
 
 /* Opens the databases, removes the leftovers of an interrupted defragmentation, and finds the log's
  * first and last entry. */
 static enum err load(struct log_lmdb *log, struct error_text *why)
 {
-    int code = open_databases(log, &log->log, &log->meta);
+    int code = attach(log);
     if (code == 0)
-        code = remove_copy(log->path);
+        code = log_copy_remove(log->path);
     if (code != 0)
         return storage_fail_code(why, code, "read", log->path);
 
@@ -673,6 +716,8 @@ enum err log_lmdb_open(struct data_directory *dir, const struct storage_options 
     log->reading = log->env;
     if (err == OK)
         err = load(log, why);
+    if (err == OK && log->slots.dbi != 0)
+        err = replay_slots(log, why);
     if (err == OK) {
         log->writer = writer_new("log-writer", work, on_idle, log, options);
         if (log->writer == NULL)

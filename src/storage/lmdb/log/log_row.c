@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-enum { FIELD_SIZE = 4, HEADER_SIZE = 2 * FIELD_SIZE, INDEX_SIZE = 8 };
+enum { FIELD_SIZE = LOG_ROW_FIELD_SIZE, HEADER_SIZE = 2 * FIELD_SIZE, INDEX_SIZE = 8 };
 
 /* Holds a copy, in one piece, of a row that is split into parts. */
 struct joined_row {
@@ -52,6 +52,13 @@ static bool holds_a_record(struct slice records)
            little_endian_get(records.data, FIELD_SIZE) <= records.size - FIELD_SIZE;
 }
 
+bool log_row_is_well_formed(struct log_row row)
+{
+    while (row.first <= row.last && holds_a_record(row.records))
+        log_row_take(&row);
+    return row.first > row.last && row.records.size == 0;
+}
+
 static bool decode(raft_index last, uint32_t parts, struct slice value, struct log_row *out)
 {
     const unsigned char *bytes = value.data;
@@ -67,10 +74,7 @@ static bool decode(raft_index last, uint32_t parts, struct slice value, struct l
         .last = last,
         .records = slice_of(bytes + HEADER_SIZE, value.size - HEADER_SIZE),
     };
-    struct log_row rest = *out;
-    while (rest.first <= last && holds_a_record(rest.records))
-        log_row_take(&rest);
-    return rest.first > last && rest.records.size == 0;
+    return log_row_is_well_formed(*out);
 }
 
 enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slice value,

@@ -29,6 +29,7 @@
  * so a much larger one might not fit into the gaps that deleted rows leave. */
 enum {
     LOG_ROW_SIZE_MAX = 64 * 1024 - LMDB_PAGE_HEADER_BYTES,
+    LOG_ROW_FIELD_SIZE = 4,
     LOG_KEY_SIZE = 10,
     LOG_PART_LAST = UINT16_MAX
 };
@@ -76,6 +77,8 @@ int log_joiner_read(struct log_joiner *joiner, MDB_cursor *cursor, raft_index in
  * records.  The joiner can then be used again. */
 void log_joiner_clear(struct log_joiner *joiner);
 
+/* Returns true if row.records holds exactly one record for each index of the row. */
+bool log_row_is_well_formed(struct log_row row);
 /* Removes the first record from `row`, which must not be empty, and returns that record. */
 struct slice log_row_take(struct log_row *row);
 

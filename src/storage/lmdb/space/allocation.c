@@ -60,7 +60,7 @@ static void switch_to_copy_on_write(struct allocation *allocation, MDB_env *env)
  * in either of these cases:
  *   - The pages have moved on the disk since the last check.
  *   - The pages share their blocks with a reflink copy or a file system snapshot. */
-static void switch_if_meta_pages_are_copied(struct allocation *allocation, MDB_env *env)
+void allocation_on_flush(struct allocation *allocation, MDB_env *env)
 {
     if (allocation->copies_on_write)
         return;
@@ -80,7 +80,7 @@ void allocation_start(struct allocation *allocation, MDB_env *env)
     allocation->meta_location = 0;
     if (allocation->copies_on_write || files_exist(lmdb_path(env), BALLAST_FILE))
         switch_to_copy_on_write(allocation, env);
-    switch_if_meta_pages_are_copied(allocation, env);
+    allocation_on_flush(allocation, env);
     if (!allocation->copies_on_write)
         in_place_start(&allocation->in_place, env, allocation_increment_bytes(allocation, env));
 }
@@ -135,7 +135,6 @@ void allocation_end_write(void)
 void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t grown_bytes,
                           uint64_t freed_bytes)
 {
-    switch_if_meta_pages_are_copied(allocation, env);
     if (allocation->copies_on_write)
         copy_on_write_on_commit(&allocation->copy_on_write, env, grown_bytes, freed_bytes);
 }
@@ -198,9 +197,9 @@ void allocation_maintain(struct allocation *allocation, MDB_env *env)
     uint64_t bytes = atomic_exchange(&allocation->requested_bytes, 0);
     if (!allocation->copies_on_write && in_place_is_ineffective(&allocation->in_place, env))
         switch_to_copy_on_write(allocation, env);
-    /* An idle store makes no commits, so call allocation_on_commit here too.  That function refills
-     * the disk space reserved for the store, and notices when overwrites begin to need new blocks,
-     * as they do after a file system snapshot. */
+    /* An idle store makes no commits.  It must still notice when overwrites begin to need new
+     * blocks, as they do after a file system snapshot, and refill its reserved space. */
+    allocation_on_flush(allocation, env);
     allocation_on_commit(allocation, env, 0, 0);
     if (bytes > 0 && !serve_request(allocation, env, bytes))
         allocation->refused_until_ms = clock_monotonic_ms() + REFUSED_MS;

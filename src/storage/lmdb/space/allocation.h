@@ -35,7 +35,7 @@ struct allocation {
     atomic_bool copies_on_write;
     struct in_place in_place;
     struct copy_on_write copy_on_write;
-    /* A number that identifies the disk blocks that held LMDB's meta pages after the last commit,
+    /* A number that identifies the disk blocks that held LMDB's meta pages after the last flush,
      * or 0 if unknown.  Every commit overwrites a meta page.  An ordinary file system does that in
      * place, so a change of this number reveals a copy-on-write file system. */
     uint64_t meta_location;
@@ -91,11 +91,13 @@ void allocation_end_write(void);
 
 /* ---- Call these only on the store's writer thread, and never during a write transaction. */
 
+/* Checks whether the file system has turned out to be copy-on-write.  Call this when LMDB's meta
+ * pages are on the disk, because such a file system gives them a location only then. */
+void allocation_on_flush(struct allocation *allocation, MDB_env *env);
 /* Call after each commit.  `grown_bytes` is how much the commit increased the total size of the
  * pages in use.  `freed_bytes` is the size of the pages that it freed.
  *
- * The function checks whether the file system has turned out to be copy-on-write.  On such a file
- * system, it calls copy_on_write_on_commit to adjust the store's reserve of disk blocks. */
+ * On a copy-on-write file system, this adjusts the store's reserve of disk blocks. */
 void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t grown_bytes,
                           uint64_t freed_bytes);
 /* Call when a write of `bytes` lacks disk space.  `code` is the errno with which the write failed,
