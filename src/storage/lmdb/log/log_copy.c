@@ -11,6 +11,7 @@
 #include <storage/lmdb/bulk_load.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/lmdb_txn.h>
+#include <storage/lmdb/log/log_slots.h>
 #include <storage/lmdb_internals/env_files.h>
 #include <storage/lmdb_internals/page_check.h>
 #include <storage/meta_table.h>
@@ -18,6 +19,7 @@
 
 #include <lmdb.h>
 #include <stdio.h>
+#include <string.h>
 
 #define COPY_FILE "copy.mdb"
 #define COPY_LOCK_FILE "copy.lock"
@@ -36,19 +38,31 @@ int log_copy_remove(const char *path)
     return code;
 }
 
+struct copy {
+    struct bulk_load *load;
+    bool is_in_slots;
+};
+
 static void copy_database(void *arg, struct slice name)
 {
-    struct bulk_load *load = arg;
+    struct copy *copy = arg;
+    struct bulk_load *load = copy->load;
     char text[META_KEY_MAX];
     snprintf(text, sizeof text, "%.*s", (int)name.size, (const char *)name.data);
     load->dbis[0] = lmdb_txn_database(&load->txn, text, MDB_CREATE);
+    copy->is_in_slots = slice_equal(name, slice_text(LOG_SLOTS_NAME));
 }
 
 static void copy_row(void *arg, struct slice key, struct slice value)
 {
-    struct bulk_load *load = arg;
+    const struct copy *copy = arg;
+    struct bulk_load *load = copy->load;
     unsigned char *out = lmdb_txn_reserve(&load->txn, load->dbis[0], key, value.size, true);
-    if (out != NULL)
+    /* The slots may hold deleted values, which a defragmentation must remove from the disk.  The
+     * copy has no hidden commit, so it needs nothing from them. */
+    if (out != NULL && copy->is_in_slots)
+        memset(out, 0, value.size);
+    else if (out != NULL)
         slice_copy(out, value);
     load->pending_bytes += value.size;
     bulk_load_commit_if_due(load);
@@ -57,7 +71,8 @@ static void copy_row(void *arg, struct slice key, struct slice value)
 static enum err copy_log(MDB_env *env, const char *path, uint64_t used_bytes)
 {
     struct bulk_load load;
-    const struct page_visitor visitor = { copy_database, copy_row, .arg = &load };
+    struct copy copy = { .load = &load };
+    const struct page_visitor visitor = { copy_database, copy_row, .arg = &copy };
     int code = log_copy_remove(path);
     /* Allocate the copy's lock file now.  Once the copy has been renamed over the log, a lack of
      * space for the lock file would be fatal. */

@@ -19,7 +19,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define SLOTS_NAME "slots" /* Of the database, and of its only key. */
 #define ERASURES_ROW "erasures"
 
 enum {
@@ -46,8 +45,9 @@ void log_slots_save_erasures(const struct log_slots *slots, struct lmdb_txn *txn
 
 void log_slots_create(struct lmdb_txn *txn, MDB_dbi meta)
 {
-    MDB_dbi dbi = lmdb_txn_database(txn, SLOTS_NAME, MDB_CREATE);
-    unsigned char *value = lmdb_txn_reserve(txn, dbi, slice_text(SLOTS_NAME), VALUE_BYTES, false);
+    MDB_dbi dbi = lmdb_txn_database(txn, LOG_SLOTS_NAME, MDB_CREATE);
+    unsigned char *value =
+        lmdb_txn_reserve(txn, dbi, slice_text(LOG_SLOTS_NAME), VALUE_BYTES, false);
     if (value != NULL)
         memset(value, 0, VALUE_BYTES);
     log_slots_save_erasures(&(struct log_slots){ .erasures = 0 }, txn, meta);
@@ -57,11 +57,11 @@ void log_slots_create(struct lmdb_txn *txn, MDB_dbi meta)
 enum err log_slots_find(MDB_txn *txn, MDB_dbi meta, struct log_slots *out)
 {
     char text[META_TEXT_MAX];
-    MDB_val key = val_of(slice_text(SLOTS_NAME)), value;
+    MDB_val key = val_of(slice_text(LOG_SLOTS_NAME)), value;
     struct log_slots found = { 0 };
     *out = found;
     enum err err = meta_get_row(txn, meta, ERASURES_ROW, text);
-    int code = mdb_dbi_open(txn, SLOTS_NAME, 0, &found.dbi);
+    int code = mdb_dbi_open(txn, LOG_SLOTS_NAME, 0, &found.dbi);
     /* Damage can hide the row or the database, so only the lack of both means that there are no
      * slots. */
     if (err == ERR_NOT_FOUND && code == MDB_NOTFOUND)

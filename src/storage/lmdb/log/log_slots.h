@@ -24,6 +24,8 @@
 
 #include <lmdb.h>
 
+#define LOG_SLOTS_NAME "slots" /* Of the database, and of its only key. */
+
 enum {
     LOG_SLOTS = 2,
     LOG_SLOT_BYTES = 64 * 1024,
