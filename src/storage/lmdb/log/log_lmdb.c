@@ -294,8 +294,9 @@ static int open_databases(struct log_lmdb *log)
     MDB_dbi entries = lmdb_txn_database(&txn, "log", 0);
     MDB_dbi meta = lmdb_txn_database(&txn, "meta", 0);
     ASSERT(txn.code != 0 || (entries == LOG_DBI && meta == META_DBI));
-    if (txn.code == 0 && log_slots_find(txn.txn, meta, &log->slots) != OK)
-        lmdb_txn_fail(&txn, MDB_CORRUPTED);
+    enum err err = txn.code == 0 ? log_slots_find(txn.txn, meta, &log->slots) : OK;
+    if (err != OK)
+        lmdb_txn_fail(&txn, err == ERR_CORRUPT ? MDB_CORRUPTED : EIO);
     log->stats.used_bytes = used_bytes(log, &txn);
     return lmdb_txn_commit(&txn);
 }

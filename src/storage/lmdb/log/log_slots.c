@@ -68,10 +68,12 @@ enum err log_slots_find(MDB_txn *txn, MDB_dbi meta, struct log_slots *out)
         return OK;
     bool is_sound = err == OK && code == 0 && text_read_number(slice_text(text), &found.erasures) &&
                     meta_get_row(txn, meta, "incarnation", text) == OK &&
-                    mdb_get(txn, found.dbi, &key, &value) == 0 && value.mv_size == VALUE_BYTES &&
-                    lmdb_locate_large_value(mdb_txn_env(txn), value, &found.offset);
+                    mdb_get(txn, found.dbi, &key, &value) == 0 && value.mv_size == VALUE_BYTES;
     if (!is_sound)
         return ERR_CORRUPT;
+    code = lmdb_locate_large_value(mdb_txn_env(txn), value, &found.offset);
+    if (code != 0)
+        return lmdb_err(code);
     found.offset += PADDING_BYTES;
     found.seed = checksum(0, slice_text(text));
     *out = found;

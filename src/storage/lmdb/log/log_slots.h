@@ -46,7 +46,7 @@ struct log_slots {
 /* Adds empty slots to the log, and raises its format. */
 void log_slots_create(struct lmdb_txn *txn, MDB_dbi meta);
 /* Locates the slots, if the log has any.  Returns ERR_CORRUPT if they, or the rows of `meta` that
- * belong to them, are damaged.  `txn` must not have created them. */
+ * belong to them, are damaged, and ERR_IO if a read fails.  `txn` must not have created them. */
 MUST_CHECK enum err log_slots_find(MDB_txn *txn, MDB_dbi meta, struct log_slots *out);
 /* Stores slots->erasures.  The commit of `txn` must not be fast. */
 void log_slots_save_erasures(const struct log_slots *slots, struct lmdb_txn *txn, MDB_dbi meta);
