@@ -4,7 +4,8 @@
  * HOLDFAST_FAULTS names the file with the settings (faults.h); without it all calls are passed on.
  * HOLDFAST_FAULTS_UNDO names a folder: there `log.undo` and `state.undo` hold what stood where
  * pages were written and not yet flushed.  A test that has killed the process can put any part
- * of it back: a power loss.  The folder must not be on a disk that this library makes fail.
+ * of it back: a power loss.  They outlive the process, as the kernel's cache does.  The folder must
+ * not be on a disk that this library makes fail.
  * HOLDFAST_FAULTS_ROUTES, as in "9001=40001,9002=40002": connections to the port 9001 go to
  * 40001 of this machine.
  * HOLDFAST_FAULTS_DISK names a folder that acts as a disk of FAULT_DISK_BYTES. */
@@ -22,6 +23,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -29,7 +31,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { UNDO_PAGE = 4096, ROUTES_MAX = 16, PATH_BYTES = 1024, DIE_STATUS = 99 };
+enum { ROUTES_MAX = 16, PATH_BYTES = 1024, DIE_STATUS = 99 };
 
 static _Atomic int64_t none[FAULT_SLOTS];
 static _Atomic int64_t *slots = none;
@@ -57,8 +59,11 @@ static void open_undo(const char *folder)
     for (int i = 0; i < 2; i++) {
         char path[512];
         must(snprintf(path, sizeof path, "%s/%s", folder, names[i]) < (int)sizeof path, folder);
-        undo_fds[i] = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0600);
+        undo_fds[i] = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
         must(undo_fds[i] >= 0, path);
+        /* The previous process may have been killed in the middle of a record. */
+        off_t size = lseek(undo_fds[i], 0, SEEK_END);
+        must(ftruncate(undo_fds[i], size - size % (off_t)sizeof(struct fault_undo)) == 0, path);
     }
 }
 
@@ -133,6 +138,11 @@ static bool is_dsync(int fd)
     return (fcntl(fd, F_GETFL) & O_DSYNC) != 0;
 }
 
+static bool is_meta_page(off_t offset)
+{
+    return offset < 2 * MIN(sysconf(_SC_PAGESIZE), 32 * 1024); /* LMDB's page size */
+}
+
 /* True: this call is to fail. */
 static bool fails(enum fault_call call, int file)
 {
@@ -188,28 +198,23 @@ static void hold_state(void)
 
 /* ---- what is written and not yet flushed */
 
-static void write_undo(int undo, const void *bytes, size_t size)
-{
-    must(syscall(SYS_write, undo, bytes, size) == (long)size, "undo file");
-}
-
-static void remember(int fd, int file, off_t offset, size_t size)
+static void remember(int fd, int file, const unsigned char *bytes, size_t size, off_t offset)
 {
     int undo = undo_fds[file == FAULT_FILE_LOG ? 0 : 1];
-    if (setting(FAULT_UNDO) == 0 || undo < 0)
+    struct stat status;
+    if (setting(FAULT_UNDO) == 0 || undo < 0 || is_dsync(fd))
         return;
+    must(fstat(fd, &status) == 0, "finding the inode");
     pthread_mutex_lock(&undo_mutex);
     while (size > 0) {
-        struct {
-            struct fault_undo head;
-            unsigned char before[UNDO_PAGE];
-        } record;
-        size_t part = UNDO_PAGE - (size_t)offset % UNDO_PAGE;
-        part = part < size ? part : size;
-        record.head = (struct fault_undo){ (unsigned long long)offset, part };
-        memset(record.before, 0, sizeof record.before);
+        size_t part = MIN(size, FAULT_UNDO_PAGE - (size_t)offset % FAULT_UNDO_PAGE);
+        struct fault_undo record = { .inode = status.st_ino,
+                                     .offset = (uint64_t)offset,
+                                     .size = part };
         must(syscall(SYS_pread64, fd, record.before, part, offset) >= 0, "reading what was there");
-        write_undo(undo, &record, sizeof record.head + part);
+        memcpy(record.after, bytes, part);
+        must(syscall(SYS_write, undo, &record, sizeof record) == sizeof record, "undo file");
+        bytes += part;
         offset += (off_t)part;
         size -= part;
     }
@@ -268,7 +273,7 @@ static ssize_t before_write(int fd, int file, const struct iovec *parts, int n, 
     size_t size = 0;
     for (int i = 0; i < n; i++)
         size += parts[i].iov_len;
-    bool meta = is_dsync(fd);
+    bool meta = is_meta_page(offset);
     count(meta ? FAULT_META_WRITES : FAULT_PAGE_WRITES);
     int64_t limit = setting(FAULT_SIZE_LIMIT);
     struct stat now;
@@ -282,17 +287,21 @@ static ssize_t before_write(int fd, int file, const struct iovec *parts, int n, 
         errno = (int)setting(FAULT_ERRNO);
         return -1;
     }
-    if (!meta)
-        remember(fd, file, offset, size);
     if (fail) {
         size_t half = parts[0].iov_len / 2;
+        remember(fd, file, parts[0].iov_base, half, offset);
         return syscall(SYS_pwrite64, fd, parts[0].iov_base, half, offset);
     }
+    for (int i = 0; i < n; i++) {
+        remember(fd, file, parts[i].iov_base, parts[i].iov_len, offset);
+        offset += (off_t)parts[i].iov_len;
+    }
     occupy_disk(size);
-    if (meta && file == FAULT_FILE_STATE)
-        hold_state();
-    if (meta)
+    if (is_dsync(fd)) {
+        if (file == FAULT_FILE_STATE)
+            hold_state();
         wait_for_disk();
+    }
     return -2;
 }
 

@@ -6,6 +6,8 @@
 #ifndef TESTS_FAULTS_H
 #define TESTS_FAULTS_H
 
+#include <stdint.h>
+
 enum fault_slot {
     /* settings */
     FAULT_SYNC_DELAY_MS, /* how long each flush (fdatasync, a write of O_DSYNC) takes at least */
@@ -44,8 +46,8 @@ enum fault_hold {
 
 enum fault_call {
     FAULT_CALL_SYNC = 1,   /* fdatasync, fsync */
-    FAULT_CALL_PAGES = 2,  /* a write to a file that is not O_DSYNC: LMDB's pages */
-    FAULT_CALL_META = 4,   /* a write to one that is: LMDB's meta pages */
+    FAULT_CALL_PAGES = 2,  /* a write of LMDB's other pages, or of a slot of the log */
+    FAULT_CALL_META = 4,   /* a write of LMDB's meta pages, with or without O_DSYNC */
     FAULT_CALL_READ = 8,   /* pread: LMDB's reading of the meta pages at the start */
     FAULT_CALL_RANGE = 16, /* sync_file_range: a step of a paced flush */
 };
@@ -55,10 +57,15 @@ enum fault_file {
     FAULT_FILE_STATE = 2, /* .../state/data.mdb */
 };
 
-/* A record of an undo file; the bytes that stood there follow.  Bytes past the file's end then
- * are zero. */
+enum { FAULT_UNDO_PAGE = 4096 };
+
+/* A record of an undo file.  A node or a test may replace the data file, or write to it without
+ * this library.  So a record counts only while the file has this inode, and holds the bytes
+ * `after`. */
 struct fault_undo {
-    unsigned long long offset, size;
+    uint64_t inode, offset, size;
+    unsigned char before[FAULT_UNDO_PAGE]; /* Bytes past the file's end are zero. */
+    unsigned char after[FAULT_UNDO_PAGE];
 };
 
 #endif

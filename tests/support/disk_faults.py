@@ -5,8 +5,10 @@ The numbers of the slots are those of tests/faults/faults.h."""
 import errno
 import mmap
 import os
+import pathlib
 import struct
 import unittest
+from typing import NamedTuple
 
 BUILD = os.environ.get("top_builddir", ".")
 FAULTS = os.path.join(BUILD, "tests", "faults", ".libs", "faults.so")
@@ -40,6 +42,17 @@ SLOTS = 32
 CALL_SYNC, CALL_PAGES, CALL_META, CALL_READ, CALL_RANGE = 1, 2, 4, 8, 16
 FILE_LOG, FILE_STATE = 1, 2
 HOLD_NONE, HOLD_NEXT, HOLD_WAITING = range(3)
+UNDO_RECORD = struct.Struct("=QQQ4096s4096s")
+META_PAGES_END = 2 * min(mmap.PAGESIZE, 32 << 10)
+
+
+class Write(NamedTuple):
+    """The part of an unflushed write that lies within one page."""
+
+    inode: int
+    offset: int
+    before: bytes
+    after: bytes
 
 
 class Faults:
@@ -119,33 +132,39 @@ class Faults:
         unflushed and of undone writes."""
         seen = undone = 0
         for name in ("log", "state"):
-            records = self.records(name)
-            seen += len(records)
+            writes = self.unflushed(name)
+            seen += len(writes)
             path = os.path.join(data, name, "data.mdb")
-            if not records or not os.path.exists(path):
-                continue
-            with open(path, "r+b") as file:
-                # Newest first, so that the oldest content wins.
-                for offset, before in reversed(records):
-                    if rng.random() < chance:
-                        os.pwrite(file.fileno(), before, offset)
-                        undone += 1
+            if writes and os.path.exists(path):
+                with open(path, "r+b") as file:
+                    undone += sum(undo(file.fileno(), write) for write in reversed(writes) if rng.random() < chance)
+            self.undo_file(name).write_bytes(b"")  # what has survived is on the disk
         return seen, undone
 
-    def records(self, name):
-        path, records, at = os.path.join(self.folder, name + ".undo"), [], 0
-        if not os.path.exists(path):
-            return records
-        with open(path, "rb") as file:
-            content = file.read()
+    def undo_file(self, name: str) -> pathlib.Path:
+        return pathlib.Path(self.folder, name + ".undo")
+
+    def unflushed(self, name: str) -> list[Write]:
+        """The writes to the log or the state since its last flush, oldest first."""
+        content = self.undo_file(name).read_bytes() if self.undo_file(name).exists() else b""
         # A process that dies while it writes a record has not written the page yet.
-        while at + 16 <= len(content):
-            offset, size = struct.unpack_from("=QQ", content, at)
-            before = content[at + 16 : at + 16 + size]
-            if len(before) == size:
-                records.append((offset, before))
-            at += 16 + size
-        return records
+        whole = content[: len(content) - len(content) % UNDO_RECORD.size]
+        return [
+            Write(inode, offset, before[:size], after[:size])
+            for inode, offset, size, before, after in UNDO_RECORD.iter_unpack(whole)
+        ]
+
+    def records(self, name: str) -> list[Write]:
+        """The unflushed writes of a commit that is under way.  A finished one may leave its meta page unflushed."""
+        return [write for write in self.unflushed(name) if write.offset >= META_PAGES_END]
+
+
+def undo(fd: int, write: Write) -> bool:
+    """Returns false if the file or these bytes have been replaced since the write."""
+    if os.fstat(fd).st_ino != write.inode or os.pread(fd, len(write.after), write.offset) != write.after:
+        return False
+    os.pwrite(fd, write.before, write.offset)
+    return True
 
 
 def flip(path, text):

@@ -48,7 +48,7 @@ class PowerFailure(unittest.TestCase):
             lost = cut_power(cluster, chance)
             print(f"{lost} pages lost")
             cluster.start().wait_ready()
-            if lost > 0:
+            if lost > len(cluster.nodes):  # each node may lose a meta page between two flushes
                 return
         self.fail("no power failure interrupted a flush")
 
@@ -71,7 +71,7 @@ class PowerFailure(unittest.TestCase):
         with forgetful_cluster(3) as cluster:
             cluster.wait_ready()
             cut_power(cluster, 1.0)
-            # LMDB writes its two meta pages with O_DSYNC, which LIE does not affect.  Undo those writes here, so that
+            # LMDB writes some meta pages with O_DSYNC, which LIE does not affect.  Undo those writes here, so that
             # the files are old but intact, and only the search for the acknowledged writes can notice the loss.
             meta_pages = {}
             for node in cluster.nodes:
