@@ -8,8 +8,9 @@ import unittest
 
 from backup.continuous_backup import put
 from support.auth import root_file
-from support.cluster import PROGRAM, Cluster, ask, main
+from support.cluster import PROGRAM, Cluster, ask, main, wait_for
 from support.follower import Follower
+from support.log_file import WITH_SLOTS, WITHOUT_SLOTS, log_format
 from support.releases import NEWEST, NEXT, at_version_2, endpoints, run, start
 
 OLD = os.environ.get("HOLDFAST_OLD", PROGRAM)
@@ -80,6 +81,35 @@ class LastRelease(unittest.TestCase):
         start(self.node, self.new)
         self.cluster.wait_ready()
         self.assertEqual(self.command("upgrade finalize --yes"), (0, f"the cluster version is {self.version + 1}\n"))
+
+    def test_the_log_keeps_its_format_until_the_upgrade_is_finalized(self) -> None:
+        if self.version > 3:
+            self.skipTest("the old program knows the log's slots")
+        for program in self.new, OLD, self.new:
+            start(self.node, program)
+            put(self.cluster.wait_ready(), "key")
+            self.assertEqual(self.node.stop(), 0)
+            self.assertEqual(log_format(self.node), WITHOUT_SLOTS)
+        start(self.node, self.new)
+        self.cluster.wait_ready()
+        self.assertEqual(self.command("upgrade finalize --yes")[0], 0)
+        wait_for("the log has slots", lambda: log_format(self.node) == WITH_SLOTS)
+        put(self.node, "finalized")
+        self.node.kill()  # the state's file does not have the new cluster version yet
+        before = self.files()
+        for words in ["server", *self.node.flags()], ["recover", "--yes", *self.node.flags()]:
+            status, output = run(*words, program=OLD)
+            self.assertNotEqual(status, 0, output)
+            self.assertRegex(output, f'"holdfast-log {WITH_SLOTS}".*the program that wrote it')
+            after = self.files()
+            self.assertEqual([path for path in before | after if before.get(path) != after.get(path)], [], words[0])
+        start(self.node, self.new)
+        self.assertEqual(self.cluster.wait_ready().get("finalized").status, 200)
+
+    def files(self) -> dict[pathlib.Path, bytes]:
+        """Without LMDB's table of readers, which each reader changes."""
+        paths = pathlib.Path(self.node.data).rglob("*")
+        return {path: path.read_bytes() for path in paths if path.is_file() and path.name != "lock.mdb"}
 
     def follow(self, program: str) -> Follower:
         follower = self.enterContext(Follower(self.folder, [self.node], program=program))

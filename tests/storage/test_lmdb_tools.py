@@ -6,6 +6,7 @@ import subprocess
 import unittest
 
 from support.cluster import HANG_S, PATIENT, PROGRAM, Cluster, SharedCluster, main, wait_for
+from support.log_file import WITH_SLOTS, log_format
 
 
 @unittest.skipUnless(shutil.which("mdb_stat"), "lmdb-utils is not installed")
@@ -21,6 +22,15 @@ class LmdbTools(SharedCluster):
         data = self.cluster.nodes[0].data
         self.assertIn("Status of log", self.tool("mdb_stat", "-a", data + "/log"))
         self.assertIn("Status of keys", self.tool("mdb_stat", "-a", data + "/state"))
+
+    def test_a_log_with_slots_is_an_ordinary_lmdb_file(self):
+        node = self.cluster.nodes[0]
+        wait_for("the log has slots", lambda: log_format(node) == WITH_SLOTS)
+        self.assertEqual(node.put("copied", b"to-a-slot").status, 200)
+        self.assertRegex(self.tool("mdb_stat", "-a", node.data + "/log"), "(?s)Status of log.*Status of slots")
+        rows, slots = self.tool("mdb_dump", "-a", "-p", node.data + "/log").split("database=slots")
+        self.assertIn("to-a-slot", rows)
+        self.assertIn("HEADER=END", slots)
 
     def test_term_and_vote_are_readable_text(self):
         node = self.cluster.nodes[0]

@@ -1,0 +1,34 @@
+"""What Holdfast's tools and LMDB's own find in a node's log."""
+
+import json
+import re
+import subprocess
+
+from support.cluster import HANG_S, Node
+from support.commands import output_of, run
+
+REPLAYED = "took entries from a slot of the log"
+WITHOUT_SLOTS, WITH_SLOTS = 9, 10
+
+
+def lmdb_tool(node: Node, *command: str) -> str:
+    """LMDB knows nothing of slots, so the output lacks a commit that a power loss has hidden."""
+    return subprocess.check_output([*command, f"{node.data}/log"], text=True, timeout=HANG_S)
+
+
+def log_format(node: Node) -> int:
+    meta = run("inspect", "meta", f"--data-dir={node.data}").stdout  # the state may be damaged
+    return int(re.findall(r"holdfast-log (\d+)", meta)[0])
+
+
+def keys_in_log(node: Node) -> dict[str, int]:
+    """The keys that `inspect log` shows, each with the index of its last entry."""
+    lines = output_of("inspect", "log", "--output=json", f"--data-dir={node.data}").splitlines()
+    return {op["key"]: entry["index"] for entry in map(json.loads, lines) for op in entry.get("ops", ()) if "key" in op}
+
+
+def last_index_by_doctor(node: Node) -> int:
+    """Fails if `doctor` finds a problem."""
+    report = output_of("doctor", f"--data-dir={node.data}")
+    found = re.search(r"log: .* to (\d+), all checksums match", report)
+    return int(found[1]) if found else 0
