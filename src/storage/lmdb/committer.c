@@ -422,7 +422,7 @@ int committer_flush_inherited(struct committer *committer)
     uint64_t bytes = (uint64_t)LMDB_META_PAGES * lmdb_page_bytes(env);
     for (int retries = 0;; retries++) {
         bool may_write = allocation_begin_write(allocation, env, bytes);
-        int code = may_write ? lmdb_rewrite_meta_pages(env) : ENOSPC;
+        int code = may_write ? lmdb_rewrite_meta_pages(lmdb_fd(env), lmdb_page_bytes(env)) : ENOSPC;
         if (code == 0)
             code = mdb_env_sync(env, 1);
         allocation_end_write();

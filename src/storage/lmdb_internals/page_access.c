@@ -43,32 +43,30 @@ uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n)
     return bytes;
 }
 
-int lmdb_locate_large_value(MDB_env *env, MDB_val value, uint64_t *offset)
+int lmdb_locate_large_value(int fd, uint32_t page_size, MDB_val value, uint64_t *offset)
 {
     const struct page *page = (const void *)((const char *)value.mv_data - PAGE_HEADER_SIZE);
-    uint32_t page_size = lmdb_page_bytes(env);
     unsigned char in_file[PAGE_HEADER_SIZE];
     size_t got;
     *offset = page->number * page_size + PAGE_HEADER_SIZE;
     if (page->flags != PAGE_OVERFLOW ||
         page->n != howmany(PAGE_HEADER_SIZE + value.mv_size, page_size) ||
-        page->number >= lmdb_map_bytes(env) / page_size)
+        page->number >= INT64_MAX / page_size)
         return MDB_CORRUPTED;
     /* Only the page itself tells its number.  If that is damaged, it leads to another header. */
-    int code =
-        descriptors_read_at(lmdb_fd(env), in_file, sizeof in_file, page->number * page_size, &got);
+    int code = descriptors_read_at(fd, in_file, sizeof in_file, page->number * page_size, &got);
     if (code != 0)
         return code;
     return got == sizeof in_file && memcmp(in_file, page, sizeof in_file) == 0 ? 0 : MDB_CORRUPTED;
 }
 
-int lmdb_rewrite_meta_pages(MDB_env *env)
+int lmdb_rewrite_meta_pages(int fd, uint32_t page_size)
 {
-    size_t size = (size_t)LMDB_META_PAGES * lmdb_page_bytes(env), got;
+    size_t size = (size_t)LMDB_META_PAGES * page_size, got;
     void *pages = memory_new(size);
-    int code = descriptors_read_at(lmdb_fd(env), pages, size, 0, &got);
+    int code = descriptors_read_at(fd, pages, size, 0, &got);
     if (code == 0)
-        code = files_write(lmdb_fd(env), pages, got, 0);
+        code = files_write(fd, pages, got, 0);
     free(pages);
     return code;
 }

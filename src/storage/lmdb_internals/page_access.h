@@ -16,10 +16,10 @@ uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n);
 
 /* Sets *offset to the position in the data file of a committed `value` that has pages of its own.
  * Returns 0, an errno, or MDB_CORRUPTED if the header of its first page is damaged. */
-int lmdb_locate_large_value(MDB_env *env, MDB_val value, uint64_t *offset);
+int lmdb_locate_large_value(int fd, uint32_t page_size, MDB_val value, uint64_t *offset);
 /* Writes both meta pages again, unchanged, so that the next flush includes them.  No write
  * transaction may be open.  Returns 0 or an errno. */
-int lmdb_rewrite_meta_pages(MDB_env *env);
+int lmdb_rewrite_meta_pages(int fd, uint32_t page_size);
 
 /* Returns LMDB_TRUNCATED if pages that are in use lie beyond the end of the data file.  Otherwise
  * returns 0, or another error code of LMDB. */

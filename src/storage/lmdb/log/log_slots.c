@@ -71,7 +71,8 @@ enum err log_slots_find(MDB_txn *txn, MDB_dbi meta, struct log_slots *out)
                     mdb_get(txn, found.dbi, &key, &value) == 0 && value.mv_size == VALUE_BYTES;
     if (!is_sound)
         return ERR_CORRUPT;
-    code = lmdb_locate_large_value(mdb_txn_env(txn), value, &found.offset);
+    MDB_env *env = mdb_txn_env(txn);
+    code = lmdb_locate_large_value(lmdb_fd(env), lmdb_page_bytes(env), value, &found.offset);
     if (code != 0)
         return lmdb_err(code);
     found.offset += PADDING_BYTES;
