@@ -14,6 +14,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -21,7 +22,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { EXIT_UNEXPECTED = 99, UNDO_PAGE = 4096 };
+enum { EXIT_UNEXPECTED = 99, UNDO_PAGE = CRASH_PAGE, META_PAGES_END = 2 * CRASH_PAGE };
 
 struct crash_shared *crash_shared;
 
@@ -40,9 +41,7 @@ struct undo {
     dev_t device;
     ino_t inode;
     int fd; /* our own, one for each file: the writer may close the file without a flush */
-    off_t offset;
-    size_t size; /* at most UNDO_PAGE */
-    unsigned char before[UNDO_PAGE];
+    struct crash_write write;
 };
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
@@ -65,46 +64,95 @@ static int own_descriptor(int fd, const struct stat *file)
     return own;
 }
 
-/* Remembers what a write will cover, page by page. */
-static void remember(int fd, off_t offset, size_t size)
+static struct undo *add_undo(int fd, const struct stat *file)
 {
-    struct stat file;
-    if (crash_shared == NULL || !crash_shared->power_loss || (fcntl(fd, F_GETFL) & O_DSYNC) != 0)
-        return;
-    crash_require(fstat(fd, &file) == 0, "fstat");
-    while (size > 0) {
-        size_t part = UNDO_PAGE - (size_t)offset % UNDO_PAGE;
-        struct undo *undo = calloc(1, sizeof *undo);
-        crash_require(undo != NULL, "memory");
-        undo->size = part < size ? part : size;
-        undo->device = file.st_dev;
-        undo->inode = file.st_ino;
-        undo->fd = own_descriptor(fd, &file);
-        undo->offset = offset;
-        if (offset < file.st_size) /* past the end it was, and will be, zeroes */
-            crash_require(pread(undo->fd, undo->before, undo->size, offset) >= 0, "pread");
-        undo->older = unflushed;
-        unflushed = undo;
-        offset += (off_t)undo->size;
-        size -= undo->size;
-    }
+    struct undo *undo = calloc(1, sizeof *undo);
+    crash_require(undo != NULL, "memory");
+    undo->device = file->st_dev;
+    undo->inode = file->st_ino;
+    undo->fd = own_descriptor(fd, file);
+    undo->older = unflushed;
+    return unflushed = undo;
 }
 
-static void forget_pages(const struct stat *file)
+static bool is_of(const struct undo *undo, const struct stat *file)
+{
+    return undo->device == file->st_dev && undo->inode == file->st_ino;
+}
+
+/* Forgets the file's writes that a flush has made durable: all, or with a `page` of 0 or more,
+ * those to that page. */
+static void forget_pages(const struct stat *file, off_t page)
 {
     int own = -1;
+    bool is_left = false;
     for (struct undo **at = &unflushed; *at != NULL;) {
         struct undo *undo = *at;
-        if (undo->device == file->st_dev && undo->inode == file->st_ino) {
+        if (is_of(undo, file) &&
+            (page < 0 ? !undo->write.has_failed : undo->write.offset / UNDO_PAGE == page)) {
             own = undo->fd;
             *at = undo->older;
             free(undo);
         } else {
+            is_left = is_left || is_of(undo, file);
             at = &undo->older;
         }
     }
-    if (own >= 0)
+    if (own >= 0 && !is_left)
         close(own);
+}
+
+/* Remembers what a write will cover, page by page. */
+static void remember(int fd, off_t offset, size_t size)
+{
+    struct stat file;
+    if (crash_shared == NULL || !crash_shared->power_loss)
+        return;
+    crash_require(fstat(fd, &file) == 0, "fstat");
+    if ((fcntl(fd, F_GETFL) & O_DSYNC) != 0) {
+        forget_pages(&file, offset / UNDO_PAGE);
+        return;
+    }
+    while (size > 0) {
+        size_t part = UNDO_PAGE - (size_t)offset % UNDO_PAGE;
+        for (struct undo *undo = unflushed; undo != NULL; undo = undo->older)
+            if (is_of(undo, &file) && undo->write.offset / UNDO_PAGE == offset / UNDO_PAGE)
+                undo->write.has_failed = false;
+        struct undo *undo = add_undo(fd, &file);
+        struct crash_write *write = &undo->write;
+        write->size = part < size ? part : size;
+        write->offset = offset;
+        if (offset < file.st_size) /* past the end it was, and will be, zeroes */
+            crash_require(pread(undo->fd, write->before, write->size, offset) >= 0, "pread");
+        offset += (off_t)write->size;
+        size -= write->size;
+    }
+}
+
+static void bequeath(bool has_flush_failed)
+{
+    char link[64];
+    for (const struct undo *undo = unflushed; undo != NULL; undo = undo->older) {
+        crash_require(crash_shared->n_cached < CRASH_CACHED_MAX, "room for the unflushed writes");
+        auto cached = &crash_shared->cached[crash_shared->n_cached++];
+        snprintf(link, sizeof link, "/proc/self/fd/%d", undo->fd);
+        memset(cached->path, 0, sizeof cached->path);
+        crash_require(readlink(link, cached->path, sizeof cached->path - 1) > 0, "readlink");
+        cached->write = undo->write;
+        cached->write.has_failed = undo->write.has_failed || has_flush_failed;
+    }
+}
+
+static void inherit(void)
+{
+    struct stat file;
+    while (crash_shared->n_cached > 0) {
+        auto cached = &crash_shared->cached[--crash_shared->n_cached];
+        int fd = open(cached->path, O_RDONLY | O_CLOEXEC);
+        crash_require(fd >= 0 && fstat(fd, &file) == 0, cached->path);
+        add_undo(fd, &file)->write = cached->write;
+        close(fd);
+    }
 }
 
 /* ---- what is renamed and not yet flushed */
@@ -190,22 +238,38 @@ static void forget(int fd)
     struct stat file;
     if (crash_shared == NULL || !crash_shared->power_loss || fstat(fd, &file) != 0)
         return;
-    forget_pages(&file);
+    forget_pages(&file, -1);
     forget_moves(&file);
+}
+
+static bool is_lost(const struct crash_write *write, uint64_t *random)
+{
+    enum crash_loss loss = crash_shared->loss;
+    if (loss == LOSE_SOME)
+        return crash_random(random) % 2 == 0;
+    return loss == LOSE_ALL || (write->offset < META_PAGES_END) == (loss == LOSE_META_PAGES);
+}
+
+static void lose_power(void)
+{
+    uint64_t random = crash_shared->seed;
+    /* Newest first, so that what is undone is what was there before the oldest of them. */
+    for (struct undo *undo = unflushed; undo != NULL; undo = undo->older)
+        if (is_lost(&undo->write, &random))
+            (void)!raw_pwrite(undo->fd, undo->write.before, undo->write.size, undo->write.offset);
+    /* A file system's journal keeps renames in order, so only the newest ones can be lost. */
+    const struct move *move = unflushed_moves;
+    while (move != NULL && crash_random(&random) % 3 > 0 && undo_move(move))
+        move = move->older;
 }
 
 [[noreturn]] static void die(const char *name)
 {
     snprintf(crash_shared->where, sizeof crash_shared->where, "%s", name);
-    uint64_t random = crash_shared->seed;
-    /* Newest first, so that what is undone is what was there before the oldest of them. */
-    for (struct undo *undo = unflushed; undo != NULL; undo = undo->older)
-        if (crash_random(&random) % 2 == 0)
-            (void)!raw_pwrite(undo->fd, undo->before, undo->size, undo->offset);
-    /* A file system's journal keeps renames in order, so only the newest ones can be lost. */
-    const struct move *move = unflushed_moves;
-    while (move != NULL && crash_random(&random) % 3 > 0 && undo_move(move))
-        move = move->older;
+    if (crash_shared->loss < POWER_LOSSES)
+        lose_power();
+    else
+        bequeath(crash_shared->loss == FAIL_FLUSH && strcmp(name, "before an fdatasync") == 0);
     kill(getpid(), SIGKILL);
     for (;;)
         pause();
@@ -261,8 +325,10 @@ ssize_t pwrite(int fd, const void *data, size_t size, off_t offset)
         (void)!raw_pwrite(fd, data, size / 2 & ~(size_t)511, offset);
         die("within a pwrite");
     }
-    if (crash_shared != NULL && (fcntl(fd, F_GETFL) & O_DSYNC) != 0)
+    if (crash_shared != NULL && (fcntl(fd, F_GETFL) & O_DSYNC) != 0) {
         atomic_fetch_add(&crash_shared->flushes, 1);
+        atomic_fetch_add(&crash_shared->synchronous_writes, 1);
+    }
     return result(raw_pwrite(fd, data, size, offset));
 }
 
@@ -396,6 +462,7 @@ pid_t crash_start(struct crash_shared *shared, crash_body_fn *body, void *arg)
     if (pid > 0)
         return pid;
     crash_shared = shared;
+    inherit();
     body(arg);
     _exit(0);
 }

@@ -87,6 +87,7 @@ TEST(acknowledged_writes_survive_repeated_random_kills)
     uint64_t random = 42;
     struct workload work = { .dir = dir, .seed = 9 };
     for (unsigned round = 0; round < 40; round++) {
+        work.with_slots = round >= 10;
         work.log_to = work.log_from + 100000; /* more than it will ever do */
         work.state_to = work.state_from + 100000;
         pid_t pid = crash_start(shared, workload_run, &work);

@@ -214,6 +214,8 @@ void workload_run(void *arg)
     crash_shared->fail_flush = work->fail_flush;
     crash_shared->fail_write = work->fail_write;
     atomic_store(&crash_shared->no_space, work->no_space);
+    if (work->with_slots)
+        log->ops->upgrade(log);
     do_jobs(work, log, state);
     log->ops->close(log);
     state->ops->close(state);

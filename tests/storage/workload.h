@@ -37,6 +37,7 @@ struct workload {
     struct storage_options options;
     int fail_flush, fail_write; /* as in crash_shared, once the stores are open */
     unsigned no_space;
+    bool with_slots; /* the log gets its slots while the first jobs are written */
 };
 
 /* Runs in the child: opens the directory, does the jobs, and reports progress in crash_shared. */
