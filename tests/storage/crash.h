@@ -15,7 +15,7 @@
 #include <stdatomic.h>
 #include <sys/types.h>
 
-enum { CRASH_PAGE = 4096, CRASH_CACHED_MAX = 64 };
+enum { CRASH_PAGE = 4096, CRASH_CACHED_MAX = 256 };
 
 /* What happens to the unflushed writes. */
 enum crash_loss {

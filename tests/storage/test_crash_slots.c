@@ -7,7 +7,7 @@
  *     b  append several pages         e  erase the last two entries   u  add the slots
  *     L  append more than a slot      r  replace the last four entries by two
  *     f  append exactly one slot      c  compact all entries          i  install a snapshot
- *     F  append one byte more
+ *     F  append one byte more         V, C, M  append with a vote, a compaction, a row of meta
  *
  * The actions before "|" only prepare the file. */
 #include "crash.h"
@@ -84,7 +84,7 @@ static struct log_job *job_of(struct model *model, char action)
     static const size_t sizes[] = {
         ['b'] = 9000, ['L'] = 70000, ['f'] = SLOT_PAYLOAD_MAX, ['F'] = SLOT_PAYLOAD_MAX + 1
     };
-    model->term += action == 'v' || action == 'r';
+    model->term += action == 'v' || action == 'V' || action == 'r';
     switch (action) {
     case 'a':
         return append(model, model->last + 1, 2, 100 + model->appends++);
@@ -95,6 +95,18 @@ static struct log_job *job_of(struct model *model, char action)
         return append(model, model->last + 1, 1, sizes[(int)action]);
     case 'v':
         return with_vote(model, log_job_new(0, 0));
+    case 'V':
+        return with_vote(model, append(model, model->last + 1, 1, 100));
+    case 'C':
+    case 'M': {
+        struct log_job *job = append(model, model->last + 1, 1, 100);
+        if (action == 'C')
+            job->base = model->base = job->first - 1;
+        job->n_meta = action == 'M';
+        job->meta = memory_new(sizeof *job->meta);
+        *job->meta = (struct meta_put){ "mark", "x" };
+        return job;
+    }
     case 'e':
         return append(model, model->last - 1, 0, 0);
     case 'r':
@@ -345,7 +357,7 @@ static const char *const scripts[] = {
     "vua|aaeab",  /* an erasure of what a slot holds, and appends after it */
     "vua|aarab",  /* the other slot would follow the replacement */
     "vua|aaiab",  /* the same for a snapshot */
-    "vu|aLavacb", /* fast and synchronous commits */
+    "vu|aLaVacb", /* fast and synchronous commits */
     "vua|bdab",   /* a defragmentation */
     "vuaae|da",   /* which must keep the count of erasures */
     "va|auab",    /* the change of format */
@@ -456,14 +468,14 @@ static unsigned flushes_of(unsigned end)
 
 /* A fast commit leaves its second flush to the next commit, to a pause, or to the stop.  So it is
  * the writes through O_DSYNC that tell the two kinds apart. */
-LOOP_TEST(only_an_append_that_fits_a_slot_is_fast, 0, 9)
+LOOP_TEST(only_an_append_that_fits_a_slot_is_fast, 0, 12)
 {
     static const struct {
         const char *script;
         unsigned synchronous;
     } cases[] = { { "vuaa|a", 0 }, { "vuaa|f", 0 },  { "vuaa|F", 1 },
                   { "vuaa|v", 1 }, { "vuaa|e", 1 },  { "vuaa|r", 1 },
-                  { "vuaa|c", 1 }, { "vuaac|a", 0 }, { "vaa|a", 1 } };
+                  { "vuaa|c", 1 }, { "vuaac|a", 0 }, { "vuaa|V", 1 }, { "vuaa|C", 1 }, { "vuaa|M", 1 }, { "vaa|a", 1 } };
     prepare(cases[_i].script, 0);
     unsigned without = flushes_of(prepared);
     shared->synchronous_writes = 0;

@@ -156,9 +156,11 @@ static int lengthen_before_commit(struct committer *committer, uint64_t end, boo
     }
     /* Extending the file once is faster than letting LMDB extend it in many small steps.  An error
      * can be ignored, because LMDB's writes then extend the file. */
-    if (appends_pages)
-        allocation_lengthen(&committer->allocation, committer->env, end);
-    return 0;
+    if (!appends_pages)
+        return 0;
+    allocation_lengthen(&committer->allocation, committer->env, end);
+    bool is_fast = committer->slot.size > 0;
+    return is_fast ? allocation_zero_ahead(&committer->allocation, committer->env, end) : 0;
 }
 
 void committer_make_fast(struct committer *committer, struct slice slot, uint64_t offset)

@@ -121,6 +121,11 @@ int allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint6
     return file.length >= bytes ? 0 : errno;
 }
 
+int allocation_zero_ahead(struct allocation *allocation, MDB_env *env, uint64_t end)
+{
+    return allocation->copies_on_write ? 0 : in_place_zero_ahead(&allocation->in_place, env, end);
+}
+
 bool allocation_begin_write(struct allocation *allocation, MDB_env *env, uint64_t bytes)
 {
     return !allocation->copies_on_write ||

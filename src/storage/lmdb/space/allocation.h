@@ -82,6 +82,10 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
  * fdatasync. */
 int allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint64_t bytes);
 
+/* Call before a small commit that moves the end of LMDB's pages to `end`, to make the flushes of the
+ * next ones cheaper.  Returns 0 or an errno. */
+int allocation_zero_ahead(struct allocation *allocation, MDB_env *env, uint64_t end);
+
 /* Call before writing pages with a total size of `bytes`.  Returns false if the write needs more
  * new blocks than the disk has free.  Otherwise reserves the blocks until this thread calls
  * allocation_end_write, so that the log store and the state store do not count on the same

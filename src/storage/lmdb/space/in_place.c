@@ -3,12 +3,15 @@
 #include <storage/lmdb/space/in_place.h>
 
 #include <base/arithmetic.h>
+#include <base/blob.h>
 #include <storage/disk_size.h>
+#include <storage/files.h>
 #include <storage/lmdb/lmdb_env.h>
 #include <storage/lmdb/space/data_file.h>
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -62,6 +65,7 @@ void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t increment_by
         allocated = (uint64_t)MAX(first_hole, 0);
     }
     blocks->allocated_end = allocated;
+    blocks->zeroed_end = 0;
 }
 
 void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t increment_bytes, uint64_t bytes,
@@ -76,6 +80,20 @@ void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t increment_byt
     uint64_t allocated_end = blocks->allocated_end;
     blocks->alloc_errno = fits ? allocate(file.fd, &allocated_end, end) : ENOSPC;
     blocks->allocated_end = allocated_end;
+}
+
+int in_place_zero_ahead(struct in_place *blocks, MDB_env *env, uint64_t end)
+{
+    enum { AHEAD_BYTES = 256 * 1024 }; /* A cloud volume writes this much in 2 ms. */
+    if (end <= blocks->zeroed_end)
+        return 0;
+    struct data_file file = data_file_of(env);
+    size_t size = MIN(AHEAD_BYTES, saturating_sub(file.length, end));
+    void *zeros = memory_new(AHEAD_BYTES);
+    int code = files_write(file.fd, zeros, size, end);
+    free(zeros);
+    blocks->zeroed_end = end + size;
+    return code;
 }
 
 bool in_place_is_ineffective(const struct in_place *blocks, MDB_env *env)

@@ -17,6 +17,7 @@
 struct in_place {
     atomic_uint_fast64_t allocated_end; /* The file has blocks from its start up to this offset. */
     atomic_int alloc_errno;             /* The last allocation's errno, or 0 on success. */
+    uint64_t zeroed_end;                /* Where in_place_zero_ahead has stopped. */
 };
 
 /* Sets `blocks->allocated_end` for a newly opened file.  If the file has holes, allocates blocks
@@ -28,6 +29,12 @@ void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t increment_by
  * allocates nothing and sets `blocks->alloc_errno` to ENOSPC. */
 void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t increment_bytes, uint64_t bytes,
                    uint64_t disk_left_bytes);
+
+/* Makes sure that some blocks after `end`, the end of LMDB's pages, have been written.  The first
+ * write to an allocated block changes the file's metadata, so its flush also waits for the file
+ * system's journal.  Writing zeros ahead pays that once for many small commits.  Returns 0 or an
+ * errno. */
+int in_place_zero_ahead(struct in_place *blocks, MDB_env *env, uint64_t end);
 
 /* Returns true if fallocate has reported success without giving the file any blocks, as on ZFS.  On
  * such a file system, preallocating the data file cannot reserve space. */
