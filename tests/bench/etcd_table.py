@@ -23,6 +23,7 @@ import time
 
 import fault_loads
 from clusters import BenchError, add_flags, choose, post_json, progress, run, systems
+from disks import add_disk_flags, on_own_disks
 from go_loads import add_go_flags, run_benchmark, run_kubernetes_load
 from report import median, render
 
@@ -96,6 +97,7 @@ PUT, GET = f"put {SMALL} --key-space-size=100000", "range key-00000000"
 SOME_PODS, MOST_PODS = pods(30000), pods(150000)
 ROWS = [
     Row("put-1", "Put, 1 client", None, benchmark(1, 3000, PUT)),
+    Row("put-8", "Put, 8 clients", None, benchmark(8, 8000, PUT)),
     Row("put-64", "Put, 64 clients", None, benchmark(64, 30000, PUT)),
     Row("get-64", "Get, 64 clients", one_key, benchmark(64, 60000, GET)),
     Row("page", "a page of 500 values of 2 kB", paged_keys, benchmark(4, 1000, "range key- key. --limit=500")),
@@ -252,6 +254,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add_flags(parser)
     add_go_flags(parser)
+    add_disk_flags(parser)
     parser.set_defaults(seconds=5)
     parser.add_argument(
         "--rows", default="*", help="names, with commas, may hold *: " + " ".join(row.name for row in ROWS)
@@ -271,7 +274,7 @@ def main():
         group = list(group)
         for number, (system, make) in itertools.product(range(args.rounds), made.items()):
             try:
-                with make(3).secured() if group[0].is_secure else make(3) as cluster:
+                with on_own_disks(make(3).secured() if group[0].is_secure else make(3), args) as cluster, cluster:
                     for row, result in measure(cluster, group, args):
                         results.setdefault(row.title, {}).setdefault(system, []).append(result)
                         progress(f"{row.name:19} round {number + 1} {system:9} {summary(result)}")

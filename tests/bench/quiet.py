@@ -1,23 +1,19 @@
 """What one client waits for in a cluster of three that has nothing else to do, with a delay between the nodes.
 
 The client is etcd's own, in Go (quiet_load.go), and has no delay to its node. A row alternates between the followers.
-The figures are milliseconds: the median of the samples of all rounds, and their 90th percentile in brackets.
-
---disk: `local` is --directory, and `ram` is /dev/shm. The others are models, and need root: on `cloud` a write takes
-1 ms and a flush no time, and on `consumer`, an SSD without a capacitor, a flush takes 3 ms."""
+The figures are milliseconds: the median of the samples of all rounds, and their 90th percentile in brackets."""
 
 import argparse
 import collections
 import contextlib
 import itertools
 import json
-import os
 import statistics
 import subprocess
-import tempfile
 import time
 
-from clusters import BenchError, add_flags, choose, progress, run, systems, wait_until
+from clusters import BenchError, add_flags, choose, progress, run, systems
+from disks import add_disk_flags, must, on_own_disks
 from go_loads import add_go_flags, go_program
 from report import render
 
@@ -44,41 +40,7 @@ ROWS = [
     Row("rest-lock-pass", "REST: a lock passes between followers"),
     Row("rest-job", "REST: a job passes between followers"),
 ]
-MODELS = {"cloud": (1000, 0), "consumer": (0, 3000)}  # microseconds for a write, and for a flush
 SETTLE_SECONDS = 2  # by then, both systems have finished what they do after a start
-
-
-def must(*command):
-    ran = subprocess.run(command, capture_output=True, text=True, check=False)
-    if ran.returncode != 0:
-        raise BenchError(f"{' '.join(command)} failed: {ran.stderr.strip()}")
-    return ran.stdout.strip()
-
-
-@contextlib.contextmanager
-def disk(args):
-    """Yields an empty folder on the chosen disk. A model is ext4 on a loop device over slow_disk.c."""
-    with contextlib.ExitStack() as stack:
-        parent = args.directory if args.disk == "local" else "/dev/shm"
-        folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-disk-", dir=parent))
-        if args.disk in MODELS:
-            image = f"{folder}/image"
-            must("truncate", "--size=20G", image)
-            must("mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", image)
-            os.mkdir(fuse := f"{folder}/fuse")
-            os.mkdir(folder := f"{folder}/mount")
-            # In a session of its own, so that it outlives Ctrl-C until the file system is unmounted.
-            command = [args.slow_disk, image, fuse, *map(str, MODELS[args.disk])]
-            server = stack.enter_context(subprocess.Popen(command, start_new_session=True))
-            wait_until("mounting", lambda: os.path.ismount(fuse) or server.poll() is not None, every=0.02)
-            if server.poll() is not None:
-                raise BenchError(f"--disk={args.disk} needs root, and /dev/fuse")
-            stack.callback(must, "umount", "--lazy", fuse)
-            device = must("losetup", "--find", "--show", "--direct-io=on", f"{fuse}/disk")
-            stack.callback(must, "losetup", "--detach", device)
-            must("mount", device, folder)
-            stack.callback(must, "umount", folder)
-        yield folder
 
 
 @contextlib.contextmanager
@@ -122,23 +84,21 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add_flags(parser)
     add_go_flags(parser)
+    add_disk_flags(parser)
     parser.add_argument(
         "--rows", default="*", help="names, with commas, may hold *: " + " ".join(row.name for row in ROWS)
     )
     parser.add_argument("--round-trip", type=float, default=1, metavar="MS", help="between two nodes (1)")
-    parser.add_argument("--disk", choices=["local", "ram", *MODELS], default="local")
     parser.add_argument("--samples", type=int, default=20, help="of each row, in each round")
     parser.add_argument("--proxy", default="tests/faults/holdfast-proxy", metavar="PROGRAM")
-    parser.add_argument("--slow-disk", default="./slow_disk", metavar="PROGRAM")
     parser.add_argument("--json", metavar="FILE", help="every sample")
     args = parser.parse_args()
     made, rows = systems(args), choose(ROWS, args.rows)
     results = {row.title: {system: [] for system in made} for row in rows}
     for number, (system, make) in itertools.product(range(args.rounds), made.items()):
         with contextlib.ExitStack() as stack:
-            disks = [stack.enter_context(disk(args)) for _ in range(3)]
-            cluster = make(3)
-            cluster.disks, cluster.raft = disks, stack.enter_context(delayed(cluster.raft_listen, args))
+            cluster = stack.enter_context(on_own_disks(make(3), args))
+            cluster.raft = stack.enter_context(delayed(cluster.raft_listen, args))
             stack.enter_context(cluster).revision()
             time.sleep(SETTLE_SECONDS)
             for row in rows:

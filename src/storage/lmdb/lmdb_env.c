@@ -1,4 +1,4 @@
-/* lmdb_env.c - opens LMDB environments with fully synchronous commits, detects truncated files, and
+/* lmdb_env.c - opens LMDB environments with synchronous commits, detects truncated files, and
  * translates LMDB's error codes into ours, with advice for the operator. */
 #include <storage/lmdb/lmdb_env.h>
 

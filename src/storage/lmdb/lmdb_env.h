@@ -39,7 +39,7 @@ enum err storage_fail_code(struct error_text *why, int code, const char *what, c
 uint64_t lmdb_map_default(void);
 
 /* Opens the LMDB environment in the directory `path`, which must exist unless `create` is true.
- * Commits are fully synchronous, and read transactions are not tied to threads.  If `map_bytes` is
+ * Commits are synchronous, and read transactions are not tied to threads.  If `map_bytes` is
  * 0, the map has the default size, or less if the address space is too small. */
 MUST_CHECK enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_env **out,
                                   struct error_text *why);
