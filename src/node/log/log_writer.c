@@ -247,7 +247,7 @@ uint64_t log_writer_latest_ms(const struct node *node, uint64_t now_ms)
 
 void log_writer_upgrade(struct node *node)
 {
-    /* An empty state reports the newest version, also if its node joins an older cluster. */
+    /* An empty state, as during a repair, reports the newest version even in an older cluster. */
     bool is_due = statemachine_applied(node->sm) > 0 &&
                   statemachine_version(node->sm) >= LOG_SLOTS_CLUSTER_VERSION;
     if (is_due && node->log->ops->upgrade != NULL)

@@ -1,6 +1,6 @@
 /* log_copy.c - copies the log, verifies the copy, and renames it over the original.
  *
- * Both files have the same rows, so it does not matter which one a crash leaves.  The rename is
+ * Both files have the same entries, so it does not matter which one a crash leaves.  The rename is
  * durable before the next commit, which goes only to the new file. */
 #include <storage/lmdb/log/log_copy.h>
 
