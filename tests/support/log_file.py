@@ -1,7 +1,9 @@
 """What Holdfast's tools and LMDB's own find in a node's log."""
 
 import json
+import os
 import re
+import struct
 import subprocess
 
 from support.cluster import HANG_S, Node
@@ -19,6 +21,16 @@ def lmdb_tool(node: Node, *command: str) -> str:
 def log_format(node: Node) -> int:
     meta = run("inspect", "meta", f"--data-dir={node.data}").stdout  # the state may be damaged
     return int(re.findall(r"holdfast-log (\d+)", meta)[0])
+
+
+def hide_last_commit(node: Node) -> None:
+    """Gives the newer meta page of a stopped node the number that it had two commits before, so that LMDB uses the
+    other one."""
+    transaction_at = [144, os.sysconf("SC_PAGE_SIZE") + 144]
+    with open(f"{node.data}/log/data.mdb", "r+b", buffering=0) as file:
+        number, at = max((struct.unpack("=Q", os.pread(file.fileno(), 8, at))[0], at) for at in transaction_at)
+        os.pwrite(file.fileno(), struct.pack("=Q", number - 2), at)
+        os.fsync(file.fileno())
 
 
 def keys_in_log(node: Node) -> dict[str, int]:

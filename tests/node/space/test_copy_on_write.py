@@ -9,6 +9,7 @@ import unittest
 from support import ram_disk
 from support.cluster import PATIENT, Cluster, main, wait_for
 from support.commands import run
+from support.log_file import REPLAYED, WITH_SLOTS, hide_last_commit, log_format
 from support.volume import BtrfsQuota, Disk
 
 setUpModule = ram_disk.use_in_module
@@ -163,6 +164,19 @@ class CopyOnWrite(unittest.TestCase):
             self.delete("gone")
             self.wait_flushed()
             self.assertEqual(self.node.get("kept").body, VALUE)
+
+    def test_a_start_on_a_full_btrfs_takes_a_hidden_commit_from_its_slot(self):
+        with self.node_on("btrfs"):
+            wait_for("the log has slots", lambda: log_format(self.node) == WITH_SLOTS)
+            for value in b"first", VALUE[:60_000]:
+                self.assertEqual(self.node.put("key", value).status, 200)
+                self.wait_flushed()
+            self.node.kill()
+            hide_last_commit(self.node)
+            self.disk.take_space()
+            self.node.start().cluster.wait_leader()
+            self.assertIn(REPLAYED, self.node.log())
+            self.assertEqual(self.node.get("key").body, VALUE[:60_000])
 
     def test_a_delete_during_a_brief_shortage_costs_no_history(self):
         with self.node_on("btrfs"):
