@@ -45,7 +45,7 @@ struct member {
     struct snapshot_store *snapshots;
     struct node *node;
     struct network_events events;
-    bool woken, storage_woken, held;
+    bool woken, storage_woken, held, state_held;
     uint64_t disk_at_ms[DISK_QUEUES]; /* when the oldest job of each is done; 0: none */
     struct outgoing out[CLUSTER_NODES_MAX][LANES];
     struct error_text refused, removed;
@@ -551,11 +551,13 @@ static void turn(struct member *member)
         for (int lane = 0; lane < LANES; lane++)
             if (member->out[to][lane].n > 0)
                 post(member, to, (enum lane)lane);
-    for (int queue = 0; queue < DISK_QUEUES; queue++)
-        if (!member->held && member->disk_at_ms[queue] == 0 && unwritten(member->disk, queue) > 0)
+    for (int queue = 0; queue < DISK_QUEUES; queue++) {
+        bool is_held = member->held || (member->state_held && queue == QUEUE_STATE);
+        if (!is_held && member->disk_at_ms[queue] == 0 && unwritten(member->disk, queue) > 0)
             member->disk_at_ms[queue] =
                 cluster->now_ms +
                 between(cluster, cluster->options.disk_min_ms, cluster->options.disk_max_ms);
+    }
 }
 
 static void turn_all(struct cluster *cluster)
@@ -764,6 +766,14 @@ struct log_store *cluster_log(struct cluster *cluster, uint32_t i)
 struct state_store *cluster_state(struct cluster *cluster, uint32_t i)
 {
     return cluster->members[i].state;
+}
+
+void cluster_hold_state(struct cluster *cluster, uint32_t i, bool held)
+{
+    ASSERT(!cluster->options.has_instant_disks);
+    cluster->members[i].state_held = held;
+    if (held)
+        cluster->members[i].disk_at_ms[QUEUE_STATE] = 0;
 }
 
 void cluster_hold_disk(struct cluster *cluster, uint32_t i, bool held)

@@ -98,6 +98,8 @@ void cluster_isolate(struct cluster *cluster, uint32_t i, bool isolated);
 uint64_t cluster_bulk_sends(struct cluster *cluster, uint32_t from, uint32_t to);
 void cluster_set_loss(struct cluster *cluster, uint32_t percent);
 void cluster_hold_disk(struct cluster *cluster, uint32_t i, bool held);
+/* Holds only the flushes of the state.  The log is still written. */
+void cluster_hold_state(struct cluster *cluster, uint32_t i, bool held);
 /* The node does nothing for `ms`; what is sent to it waits. */
 void cluster_pause(struct cluster *cluster, uint32_t i, uint64_t ms);
 struct log_store *cluster_log(struct cluster *cluster, uint32_t i);

@@ -343,6 +343,34 @@ static void begin_delete(struct op *op, bool fails)
     ck_assert(cluster_run_until(cluster, all_are_applying, NULL, 1000));
 }
 
+static bool has_lasting_fault(struct cluster *unused, void *node)
+{
+    (void)unused;
+    return ((struct node *)node)->modes.has_lasting_fault;
+}
+
+/* The node that holds the request is the former leader, or a follower that has forwarded it. */
+LOOP_TEST(a_long_delete_gets_its_result_from_a_node_that_lags_after_a_change_of_leader, 0, 2)
+{
+    struct op delete = { .type = OP_WRITE, .write.command = delete_all(false) };
+    struct client_op transfer;
+    start_with_many_keys();
+    uint32_t asked = (leader + (uint32_t)_i) % NODES, successor = (leader + 2) % NODES;
+    submit(asked, &delete);
+    ck_assert(cluster_run_until(cluster, all_are_applying, NULL, 1000));
+    cluster_hold_state(cluster, leader, true);
+    cluster_hold_state(cluster, asked, true);
+    client_transfer(cluster, leader, &transfer, cluster_id(cluster, successor), MINUTE_MS);
+    client_wait(&transfer);
+    ck_assert_int_eq(transfer.err, OK);
+    ck_assert(
+        cluster_run_until(cluster, has_lasting_fault, cluster_node(cluster, asked), MINUTE_MS));
+    cluster_run(cluster, 1000);
+    cluster_hold_state(cluster, asked, false);
+    ck_assert_int_eq(finish(&delete), OK);
+    cluster_free(cluster);
+}
+
 TEST(linearizable_reads_continue_during_a_long_delete)
 {
     const struct kv_op set = { KV_SET, .key = slice_text("later") };

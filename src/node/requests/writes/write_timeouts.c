@@ -8,7 +8,9 @@
 #include <node/requests/writes/forwarding.h>
 #include <node/requests/writes/pending_writes.h>
 #include <node/requests/writes/writes.h>
+#include <node/shared/modes.h>
 #include <node/shared/node_private.h>
+#include <statemachine/statemachine.h>
 #include <wire/command/command_result.h>
 #include <wire/log_record.h>
 
@@ -32,6 +34,14 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
     op_list_expire(list, now_ms, outcome == OUTCOME_NOT_APPLIED, &over);
     for (struct op *op; (op = op_list_pop(&over)) != NULL;)
         pending_write_done(node, op, err, outcome);
+}
+
+/* Such a node may lag for long, because one entry can take that long to apply.  But the entry may
+ * be the very write that a client waits for, and no other node can give the client its result. */
+static bool is_applying_committed_entries(const struct node *node)
+{
+    return statemachine_applied(node->sm) < node->commit && modes_can_apply(node) &&
+           !node_is_out_of_space(node) && !node->modes.disk_stalled;
 }
 
 /* Only the log shows what has become of a write from an earlier term.  If this node cannot apply
@@ -61,7 +71,7 @@ void writes_expire(struct node *node, uint64_t now_ms)
 {
     struct writes *w = node->writes;
     enum err refusal = serving_refusal(node, GATE_WAIT);
-    if (refusal != OK)
+    if (refusal != OK && !is_applying_committed_entries(node))
         abandon_earlier_terms(node, refusal);
     writes_expire_queued(node, now_ms);
     expire(node, &w->proposed, now_ms, OUTCOME_UNKNOWN);
