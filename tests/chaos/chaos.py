@@ -27,7 +27,9 @@ import os
 import re
 import subprocess
 import sys
+import threading
 import time
+import traceback
 
 import chaos_damage
 import chaos_faults
@@ -668,12 +670,28 @@ def cluster_for(nodes, slots, log_keep, network=Proxy, machine=None, witness=Fal
     )
 
 
+@contextlib.contextmanager
+def reporting_thread_errors(problem):
+    """A thread that has died checks nothing more, and the run might wait for it in vain."""
+
+    def report(error):
+        traceback.print_exception(error.exc_value)
+        problem(f"{error.thread.name} has died: {error.exc_value!r}")
+
+    earlier, threading.excepthook = threading.excepthook, report
+    try:
+        yield
+    finally:
+        threading.excepthook = earlier
+
+
 def execute_on(cluster, new_run, keep=True):
     with cluster:
         run = new_run(cluster)
         try:
-            run.execute()
-            run.check()
+            with reporting_thread_errors(run.problem):
+                run.execute()
+                run.check()
         except Aborted:
             pass
         except (AssertionError, OSError, http.client.HTTPException) as error:

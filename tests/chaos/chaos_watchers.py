@@ -36,12 +36,19 @@ class Watcher(threading.Thread):
             self.pool.problem(f"{self.name}: {node.name} sent other changes in {revision}")
         self.next = revision + 1
 
+    def see_refusal(self, node, error):
+        """Without an oldest revision, the node has caught up with its leader, and still lacks the watch's position."""
+        if "oldest_revision" in error:
+            self.pool.compacted += 1
+            self.next = error["oldest_revision"]
+        else:
+            self.pool.problem(f"{self.name}: {node.name} has lost revision {self.next - 1}: {error['message']}")
+
     def follow(self, node):
         with Watch(node, self.pool.cluster.client_headers, from_revision=self.next, heartbeat="200ms") as watch:
             until = time.monotonic() + self.rng.uniform(0, HOP_S)
             if watch.status == 410:
-                self.pool.compacted += 1
-                self.next = json.loads(watch.response.read())["error"]["oldest_revision"]
+                self.see_refusal(node, json.loads(watch.response.read())["error"])
             part = []
             while watch.status == 200 and time.monotonic() < until and not self.pool.ended.is_set():
                 line = watch.line()

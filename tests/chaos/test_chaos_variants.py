@@ -1,21 +1,25 @@
 """Chaos (see chaos.py) on two nodes and a witness, with two tokens, and on disks that lie."""
 
+import contextlib
+import io
 import re
+import threading
 import unittest
 
 import chaos
 import chaos_faults
 import chaos_split
 import chaos_wipes
+from chaos_watchers import Watchers
 from support import ram_disk
-from support.cluster import SEED, main
+from support.cluster import SEED, Cluster, main, wait_for
 
 setUpModule = ram_disk.use_in_module
 
 # A node finds its files damaged, or a client sees that something which was acknowledged is gone.
 LOST_DATA = re.compile(
     r"ended with status 65|but not Holdfast's|holdfast-linear, status 1|shows revision \d+ after|"
-    r"sent other changes|two writes have the revision|began after revision"
+    r"sent other changes|two writes have the revision|began after revision|has lost revision"
 )
 
 
@@ -37,6 +41,23 @@ class Chaos(unittest.TestCase):
             if any(map(LOST_DATA.search, problems)):
                 return
         self.fail(f"no problem shows lost data: {problems}")
+
+    def test_a_watcher_that_is_ahead_of_the_cluster_reports_lost_data(self):
+        """Lying disks lead here only rarely: a node usually finds its files damaged first."""
+        with Cluster(1) as cluster:
+            cluster.wait_ready()
+            cluster.client_headers = {}
+            watchers = Watchers(cluster, 1, SEED)
+            watchers.threads[0].next = 100
+            with watchers:
+                self.assertRegex(wait_for("a problem is recorded", lambda: watchers.problems)[0], LOST_DATA)
+
+    def test_an_exception_in_a_thread_is_a_problem(self):
+        problems, thread = [], threading.Thread(target=lambda: {}["field"], name="checker")
+        with contextlib.redirect_stderr(io.StringIO()), chaos.reporting_thread_errors(problems.append):
+            thread.start()
+            thread.join()
+        self.assertEqual(problems, ["checker has died: KeyError('field')"])
 
 
 if __name__ == "__main__":
