@@ -20,17 +20,28 @@ skip_reasons() {
         -e "s/^(.* )?skipped ['\"](.*)['\"]$/\2/p" -e 's/^SKIPPED: //p' "$1"
 }
 
+# failure_reasons LOG: the lines for the summary.
+failure_reasons() {
+    grep -aE "^(FAIL|ERROR): |^  File .*/test_|^\w+Error|:[FE]:|$unnoticed_failure" "$1" | cut -c 1-200 | tail -n 5
+}
+
 # record_result PASS|SKIP|FAIL LOG
 record_result() {
     local result=$1 log=$2 lines reason
-    ! grep -aqE "$unnoticed_failure" "$log" || result=FAIL
+    if [[ $result = PASS || $result = SKIP ]] && grep -aqE "$unnoticed_failure" "$log"; then
+        result=UNNOTICED
+    fi
     case $result in
     PASS) passed=$((passed + 1)) ;;
     SKIP) [ -n "$(skip_reasons "$log")" ] || record_failure "${log#"$top"/}: skipped without a line \"SKIPPED: reason\"" ;;
+    UNNOTICED)
+        grep -aE -m 1 -A 40 "$unnoticed_failure" "$log"
+        mapfile -t lines < <(failure_reasons "$log")
+        record_failure "${log#"$top"/}" "    the test reported no failure, but its log shows one:" "${lines[@]/#/    }"
+        ;;
     *)
         tail -n 60 "$log"
-        mapfile -t lines < <(grep -aE "^(FAIL|ERROR): |^  File .*/test_|^\w+Error|:[FE]:|$unnoticed_failure" "$log" |
-            cut -c 1-200 | tail -n 5)
+        mapfile -t lines < <(failure_reasons "$log")
         record_failure "${log#"$top"/}" "${lines[@]/#/    }"
         ;;
     esac

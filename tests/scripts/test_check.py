@@ -68,7 +68,9 @@ class Check(unittest.TestCase):
         )
 
     def test_a_failure_counts_although_the_test_exits_with_0(self):
-        self.assertIn("1 passed, 2 failed", self.check("passes.sh fails_in_a_thread.sh leaks_in_a_pipe.sh", 1))
+        output = self.check("passes.sh fails_in_a_thread.sh leaks_in_a_pipe.sh", 1)
+        self.assertIn("1 passed, 2 failed", output)
+        self.assertRegex(output, r"thread.log\nfailed: +the test reported no failure.*\n.*\nfailed: +ZeroDivisionError")
 
     def test_a_test_that_does_not_run_is_a_failure(self):
         self.assertIn("of 2 tests ran", self.check("passes.sh missing.sh", 1))
