@@ -2,7 +2,7 @@
 
 The nodes' state files stand still in the middle of the write, so nothing depends on how long it takes.
 
-HOLDFAST_DELETE_KEYS: how many keys the write changes (40,000; a million in check-long)."""
+HOLDFAST_DELETE_KEYS: how many keys the write changes (10,000; a million in check-long)."""
 
 import contextlib
 import json
@@ -17,7 +17,9 @@ from support.cluster import HANG_S, PATIENT, PROGRAM, TOP, ask, env_int, holdfas
 from support.members import lead, settle
 from support.overload import put_leased
 
-KEYS = env_int("HOLDFAST_DELETE_KEYS", 40_000)
+KEYS = env_int("HOLDFAST_DELETE_KEYS", 10_000)
+DIGITS = max(7, 2_000_000 // KEYS)  # long keys overflow the write buffer with less work
+BATCH = 2000
 SECONDS = HANG_S + KEYS // 2000
 LONG = f"timeout={SECONDS}s"
 KEEPALIVE = "POST /leases/{lease}/keepalive"
@@ -42,6 +44,10 @@ def is_half_done(node):
     return "unfinished_changes" in dump.stdout
 
 
+def step_until_half_done(node):
+    return node.faults.step_state_until(lambda: is_half_done(node))
+
+
 def take(node, name):
     return ask(node, "POST", f"/locks/{name}?ttl=1h").json()
 
@@ -52,9 +58,11 @@ def renew(node, lease, timeout=LONG):
 
 class LargeWrites(unittest.TestCase):
     def setUp(self):
-        self.cluster = self.enterContext(
-            ChaosCluster(3, "--write-buffer=8MiB", "--max-timeout=1h", environment=PATIENT)
-        )
+        cluster = ChaosCluster(3, "--write-buffer=8MiB", "--max-timeout=1h", environment=PATIENT)
+        # A follower refuses keepalives once it has lagged for some election timeouts.
+        for node in cluster.nodes[1:]:
+            node.line = [*node.line, "--election-timeout=4m-5m"]
+        self.cluster = self.enterContext(cluster)
         self.nodes = settle(self.cluster)
         self.leader = self.nodes[0]
         self.pool = self.enterContext(ThreadPoolExecutor())
@@ -72,24 +80,23 @@ class LargeWrites(unittest.TestCase):
                 )
                 node.faults.hold_state()
             writing = self.pool.submit(self.leader.request, method, target + LONG, body, timeout=SECONDS)
-            for node in self.nodes:
-                wait_for(
-                    f"{node.name} has flushed a part",
-                    lambda node=node: node.faults.step_state_until(lambda: is_half_done(node)),
-                    seconds=SECONDS,
-                )
+            # All files advance together, because the write may have to wait until a majority of them has grown.
+            wait_for(
+                "all nodes have flushed a part", lambda: all([*map(step_until_half_done, self.nodes)]), seconds=SECONDS
+            )
             yield writing
-            self.assertFalse(writing.done())
+            if writing.done():
+                self.fail(f"the write has ended early: {writing.result()}")
         finally:
             for node in self.nodes:
                 node.faults.release_state()
-        self.assertEqual(writing.result().status, 200)
+        self.assertEqual(writing.result().status, 200, writing.result())
 
     def expect_confirmed(self, lock):
         """The first keepalive of a lease needs a log entry."""
         for node in reversed(self.nodes):
             response = renew(node, lock["lease"])
-            self.assertEqual((response.status, response.json().get("token")), (200, lock["token"]))
+            self.assertEqual((response.status, response.json().get("token")), (200, lock["token"]), response)
 
     def hold(self, *words):
         process = self.enterContext(subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL))
@@ -98,8 +105,8 @@ class LargeWrites(unittest.TestCase):
 
     def test_locks_last_through_a_delete_and_its_undo(self):
         db = self.enterContext(holdfast.Client(self.leader.url, timeout=SECONDS))
-        for first in range(0, KEYS, 10_000):
-            db.batch(holdfast.op.put(f"many/{i:07}", "v") for i in range(first, min(first + 10_000, KEYS)))
+        for first in range(0, KEYS, BATCH):
+            db.batch(holdfast.op.put(f"many/{i:0{DIGITS}}", "v") for i in range(first, min(first + BATCH, KEYS)))
         outside, inside = take(self.leader, "outside"), take(self.leader, "many/z")
         with self.in_the_middle_of("DELETE", "/kv?prefix=many/&") as deleting:
             self.expect_confirmed(outside)
@@ -135,7 +142,7 @@ class LargeWrites(unittest.TestCase):
 
     def test_only_the_lease_that_is_being_revoked_waits(self):
         lease = ask(self.leader, "POST", "/leases", {"ttl": "1h"}).json()["lease"]
-        put_leased(self.leader, [f"many/{i:07}" for i in range(KEYS)], lease)
+        put_leased(self.leader, [f"many/{i:0{DIGITS}}" for i in range(KEYS)], lease)
         self.assertEqual(renew(self.leader, lease).status, 200)
         lock, later = take(self.leader, "other"), take(self.leader, "later")
         with self.in_the_middle_of("DELETE", f"/leases/{lease}?"):
