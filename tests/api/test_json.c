@@ -10,6 +10,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* ---- out */
 
@@ -105,6 +106,98 @@ TEST(the_scan_stops_at_the_first_byte_that_needs_escaping)
             ck_assert_uint_eq(json_plain_prefix(bytes, 33), expected);
             ck_assert_uint_eq(json_plain_prefix(bytes, at), at);
         }
+    }
+}
+
+/* Expects `bytes` to be written as `escaped` at each place of a string, which is otherwise made of
+ * `filler`.  The lengths cover whole blocks and each size of a last block. */
+static void expect_at_each_place(struct slice bytes, const char *escaped, bool is_text,
+                                 const char *filler)
+{
+    for (int before = 0; before < 35; before++) {
+        for (int after = 0; after < 20; after++) {
+            /* The filler's characters have at most 2 bytes.  An 'x' makes up for an odd size. */
+            const char *odd_before = before % 2 ? "x" : "", *odd_after = after % 2 ? "x" : "";
+            char text[64], expected[128];
+            char *end = text + sprintf(text, "%s%.*s", odd_before, before & ~1, filler);
+            end = slice_copy(end, bytes);
+            end += sprintf(end, "%.*s%s", after & ~1, filler, odd_after);
+            snprintf(expected, sizeof expected, "\"%s%.*s%s%.*s%s\"", odd_before, before & ~1,
+                     filler, escaped, after & ~1, filler, odd_after);
+            struct slice whole = slice_of(text, (size_t)(end - text));
+            struct json string, data;
+            json_init(&string);
+            json_init(&data);
+            json_string(&string, NULL, whole);
+            json_bytes(&data, NULL, whole);
+            if (!slice_equal(json_slice(&string), slice_text(expected)) ||
+                slice_equal(json_slice(&data), slice_text(expected)) != is_text ||
+                json_is_text(whole) != is_text)
+                ck_abort_msg("expected %s, got %.*s and %.*s", expected, (int)string.size,
+                             string.data, (int)data.size, data.data);
+            json_fini(&string);
+            json_fini(&data);
+        }
+    }
+}
+
+static void expect_everywhere(struct slice bytes, const char *escaped, bool is_text)
+{
+    expect_at_each_place(bytes, escaped, is_text, "abcdefghijklmnopqrstuvwxyz0123456789");
+    expect_at_each_place(bytes, escaped, is_text, "абвгдежзийклмнопрс");
+}
+
+TEST(each_byte_is_escaped_alike_at_each_place)
+{
+    static const char named[] = "\b\t\n\f\r\"\\", letters[] = "btnfr\"\\";
+    for (unsigned c = 0; c < 256; c++) {
+        char byte = (char)c, escaped[8] = { byte };
+        const char *name = c != 0 ? strchr(named, byte) : NULL;
+        if (name != NULL)
+            snprintf(escaped, sizeof escaped, "\\%c", letters[name - named]);
+        else if (c < 0x20 || c >= 0x80)
+            snprintf(escaped, sizeof escaped, "\\u%04x", c < 0x20 ? c : 0xfffd);
+        expect_everywhere(slice_of(&byte, 1), escaped, c != 0 && c < 0x80);
+    }
+}
+
+TEST(valid_utf8_is_kept_and_invalid_utf8_replaced_at_each_place)
+{
+    /* The first and the last character of each size, and those around the surrogates.  U+00A2 and
+     * U+0700 each have a byte that is a quote or a backslash but for its high bit. */
+    static const char *const valid[] = {
+        "\xc2\x80",     "\xdf\xbf",         "\xe0\xa0\x80",     "\xed\x9f\xbf", "\xee\x80\x80",
+        "\xef\xbf\xbf", "\xf0\x90\x80\x80", "\xf4\x8f\xbf\xbf", "\xc2\xa2",     "\xdc\x80",
+    };
+    /* Overlong, a surrogate, beyond U+10FFFF, and cut short. */
+    static const char *const invalid[] = {
+        "\xc1\xbf",         "\xe0\x9f\xbf", "\xf0\x8f\xbf\xbf", "\xed\xa0\x80",
+        "\xf4\x90\x80\x80", "\xe2\x82",     "\xf0\x9f\xa6",
+    };
+    for (size_t i = 0; i < sizeof valid / sizeof valid[0]; i++)
+        expect_everywhere(slice_text(valid[i]), valid[i], true);
+    for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++) {
+        char escaped[32] = "";
+        for (size_t n = strlen(invalid[i]); n > 0; n--)
+            strcat(escaped, "\\ufffd");
+        expect_everywhere(slice_text(invalid[i]), escaped, false);
+    }
+}
+
+TEST(the_longest_escapes_fit_wherever_the_buffer_ends)
+{
+    char text[400];
+    memset(text, 1, sizeof text);
+    for (size_t plain = 0; plain < 100; plain++) {
+        struct json out;
+        json_init(&out);
+        json_string(&out, NULL, slice_of(text, sizeof text));
+        ck_assert_uint_eq(out.size, 2 + plain + 6 * (sizeof text - plain));
+        for (size_t at = 1 + plain; at < out.size - 1; at += 6)
+            if (memcmp(out.data + at, "\\u0001", 6) != 0)
+                ck_abort_msg("byte %zu begins %.6s", at, out.data + at);
+        json_fini(&out);
+        text[plain] = 'x';
     }
 }
 

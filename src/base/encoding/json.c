@@ -1,6 +1,6 @@
 /* json.c - the JSON writer.  Every response passes through it, so it must be fast.  It formats
- * numbers itself, which keeps 64-bit numbers exact.  It copies each stretch of a string that needs
- * no escaping with one memcpy. */
+ * numbers itself, which keeps 64-bit numbers exact.  It copies strings in blocks of 16
+ * bytes, and looks at single bytes only in a block that needs escapes. */
 #include <base/encoding/json.h>
 
 #include <base/encoding/base64.h>
@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 #include <unistr.h>
 
@@ -184,76 +185,85 @@ void json_id(struct json *json, const char *name, uint64_t id)
 
 /* ---- strings */
 
-static bool is_plain(unsigned char c)
+typedef signed char byte_block __attribute__((vector_size(16)));
+
+/* The character that follows the backslash in a byte's escape, or 0 if the byte needs none. */
+static const char escapes[256] = {
+    /* clang-format off */
+    'u', 'u', 'u', 'u', 'u', 'u', 'u', 'u', 'b', 't', 'n', 'u', 'f', 'r', 'u', 'u',
+    'u', 'u', 'u', 'u', 'u', 'u', 'u', 'u', 'u', 'u', 'u', 'u', 'u', 'u', 'u', 'u',
+    ['"'] = '"', ['\\'] = '\\',
+    /* clang-format on */
+};
+
+/* Tests one block with vector instructions.  Returns the index of its first byte that needs an
+ * escape or, with `ascii_only`, is not ASCII.  Returns the block's size if there is none. */
+static size_t scan_block(const unsigned char *bytes, bool ascii_only)
 {
-    return c >= 0x20 && c < 0x80 && c != '"' && c != '\\';
+    byte_block block;
+    uint64_t halves[2];
+
+    memcpy(&block, bytes, sizeof block);
+    /* One comparison, `<= 0x20`, finds three kinds of byte:
+     *   - The quote (0x22).  XOR with 2 turns it into 0x20, and moves the space away to 0x22.
+     *   - Control characters.  They are still below 0x20 after the XOR.
+     *   - Non-ASCII bytes.  They are negative, because `block` is signed. */
+    byte_block found = ((block ^ 2) <= 0x20) | (block == '\\');
+    if (!ascii_only)
+        found &= block >= 0;
+    /* Each byte of `found` is 0xff or 0. */
+    memcpy(halves, &found, sizeof halves);
+    if ((halves[0] | halves[1]) == 0)
+        return sizeof block;
+    size_t half = halves[0] != 0 ? 0 : 1;
+    return half * sizeof halves[0] + (size_t)__builtin_ctzll(le64toh(halves[half])) / 8;
 }
 
-/* Finds the first byte that fails is_plain.  It tests 16 bytes at a time with vector instructions,
- * and the remaining bytes one by one. */
 size_t json_plain_prefix(const unsigned char *bytes, size_t size)
 {
-    signed char __attribute__((vector_size(16))) block;
-    uint64_t not_plain[2];
     size_t at = 0;
 
-    for (; at < size - size % sizeof block; at += sizeof block) {
-        memcpy(&block, bytes + at, sizeof block);
-        /* One comparison, `<= 0x20`, finds three kinds of byte:
-         *   - The quote (0x22).  XOR with 2 turns it into 0x20, and moves the space away to 0x22.
-         *   - Control characters.  They are still below 0x20 after the XOR.
-         *   - Non-ASCII bytes.  They are negative, because `block` is signed. */
-        block = ((block ^ 2) <= 0x20) | (block == '\\');
-        memcpy(not_plain, &block, sizeof not_plain);
-        if ((not_plain[0] | not_plain[1]) != 0) {
-            /* Each byte of `not_plain` is 0 for a plain input byte, and 0xff for any other.  Find
-             * the first 0xff. */
-            size_t half = not_plain[0] != 0 ? 0 : 1;
-            size_t byte_in_half = (size_t)__builtin_ctzll(le64toh(not_plain[half])) / 8;
-            return at + half * sizeof not_plain[0] + byte_in_half;
-        }
+    for (; size - at >= sizeof(byte_block); at += sizeof(byte_block)) {
+        size_t plain = scan_block(bytes + at, true);
+        if (plain < sizeof(byte_block))
+            return at + plain;
     }
-    while (at < size && is_plain(bytes[at]))
+    while (at < size && bytes[at] < 0x80 && escapes[bytes[at]] == 0)
         at++;
     return at;
 }
 
-static void append_escape(struct json *json, unsigned char c)
-{
-    static const char named[0x20] = {
-        ['\b'] = 'b', ['\t'] = 't', ['\n'] = 'n', ['\f'] = 'f', ['\r'] = 'r',
-    };
-    char *to = reserve(json, 6);
+enum { ESCAPE_SIZE_MAX = sizeof "\\u0000" - 1 };
 
-    to[0] = '\\';
-    if (c == '"' || c == '\\' || named[c] != 0) {
-        to[1] = c == '"' || c == '\\' ? (char)c : named[c];
-        json->size += 2;
-    } else {
-        memcpy(to + 1, "u00", 3);
-        to[4] = hex_digits[c >> 4];
-        to[5] = hex_digits[c & 15];
-        json->size += 6;
-    }
+/* Writes `c` or its escape, and returns the end.  Text such as JSON has quotes at places that the
+ * processor cannot predict, so only the rare long escapes take a branch. */
+static char *write_escaped(char to[ESCAPE_SIZE_MAX], unsigned char c)
+{
+    char escape = escapes[c];
+
+    to[0] = escape != 0 ? '\\' : (char)c;
+    to[1] = escape;
+    if (escape != 'u')
+        return to + 1 + (escape != 0);
+    to[2] = to[3] = '0';
+    to[4] = hex_digits[c >> 4];
+    to[5] = hex_digits[c & 15];
+    return to + ESCAPE_SIZE_MAX;
 }
 
 /* Appends text to an open JSON string, with escapes where needed.  The text must be valid UTF-8. */
 static void append_utf8(struct json *json, const unsigned char *from, size_t size)
 {
-    size_t run = 0; /* The index of the first byte that has not been appended yet. */
-
-    reserve(json, size + 1);
-    for (size_t i = 0; i < size; i++) {
-        i += json_plain_prefix(from + i, size - i);
-        if (i == size)
-            break;
-        if (from[i] >= 0x20 && from[i] != '"' && from[i] != '\\')
-            continue;
-        append(json, from + run, i - run);
-        append_escape(json, from[i]);
-        run = i + 1;
+    for (size_t at = 0; at < size; at += sizeof(byte_block)) {
+        size_t n = MIN(size - at, sizeof(byte_block));
+        char *to = reserve(json, n * ESCAPE_SIZE_MAX);
+        if (n == sizeof(byte_block) && scan_block(from + at, false) == n)
+            to = mempcpy(to, from + at, sizeof(byte_block));
+        else
+            for (size_t i = 0; i < n; i++)
+                to = write_escaped(to, from[at + i]);
+        end_at(json, to);
     }
-    append(json, from + run, size - run);
 }
 
 /* Starts a JSON string: writes `name`, the opening quote, and the first `plain` bytes of `text`.
