@@ -161,6 +161,47 @@ class Requests(SharedCluster):
         with mock.patch("holdfast._http.Connection.read_head", lose_every_second_response):
             self.assertEqual([item.key for item in self.db.list("again/")], keys)
 
+    def test_a_page_is_parsed_after_the_next_is_requested(self):
+        async def send_and_note(stream, data, deadline):
+            steps.append("send")
+            await send(stream, data, deadline)
+
+        false_end = b'],"count":1,"more":true,"cursor":"x","revision":1}\n'
+        values = {f"ahead/{i:04}": b"v" for i in range(2001)}
+        for last in false_end, b"\xff" + false_end:  # in the JSON, and behind it
+            values["ahead/0999"] = values["ahead/1999"] = last
+            for first in range(0, len(values), 1000):
+                self.db.batch(op.put(*item) for item in [*values.items()][first : first + 1000])
+            send, read, steps = holdfast._io.Stream.send, holdfast._body.read_answer, []
+            with (
+                mock.patch("holdfast._io.Stream.send", send_and_note),
+                mock.patch("holdfast._body.read_answer", lambda *body: steps.append("parse") or read(*body)),
+            ):
+                self.assertEqual({item.key: item.value for item in self.db.list("ahead/")}, values)
+            self.assertGreaterEqual(steps.index("parse"), 2, steps)
+
+    def test_a_list_is_whole_if_a_page_is_malformed_but_for_its_end(self):
+        async def spoil_some(connection, deadline):
+            body = await read_body(connection, deadline)
+            return body.replace(b"[{", b"[[", 1) if next(spoils, False) else body
+
+        keys = [f"spoiled/{i:04}" for i in range(2001)]
+        for i in range(0, len(keys), 1000):
+            self.db.batch(op.put(key, "v") for key in keys[i : i + 1000])
+        read_body = holdfast._http.Connection.read_body
+        for spoiled, limit in ({0}, None), ({1}, None), ({2}, None), ({0, 1, 2}, None), ({1}, 1500):
+            spoils = iter([response in spoiled for response in range(3)])
+            with mock.patch("holdfast._http.Connection.read_body", spoil_some):
+                self.assertEqual([item.key for item in self.db.list("spoiled/", limit=limit)], keys[:limit])
+
+    def test_the_prefixes_of_all_pages_are_in_order_and_count_against_the_limit(self):
+        prefixes = [f"folders/{i:04}/" for i in range(1500)]
+        for i in range(0, len(prefixes), 1000):
+            self.db.batch(op.put(prefix + "key", "v") for prefix in prefixes[i : i + 1000])
+        self.assertEqual(self.db.list("folders/", delimiter="/").prefixes, prefixes)
+        some = self.db.list("folders/", delimiter="/", reverse=True, limit=1200)
+        self.assertEqual((some.prefixes, some.more), (prefixes[:-1201:-1], True))
+
     def test_results_are_frozen_and_have_all_their_fields(self):
         result = self.db.batch([op.put("whole", b"\xff")]).results[0]
         with self.db.watch(key="whole", from_revision=result.revision) as watch:

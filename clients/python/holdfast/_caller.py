@@ -11,6 +11,7 @@ is noticed, and a client that hangs loses its place in the queue of a lock.
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import math
 import os
@@ -19,6 +20,7 @@ import ssl
 from dataclasses import dataclass, field
 from typing import Any, Callable, NamedTuple
 
+from ._body import PACKED, read_answer, skim_page
 from ._chores import Chores
 from ._credentials import Certificates, Token
 from ._done_keys import LARGE_WAIT_S, SMALL_RESPONSE_MAX, DoneKeys
@@ -28,7 +30,7 @@ from ._http import Connection
 from ._io import Io, connect, now
 from ._nodes import Endpoint, Nodes
 from ._pool import Pool
-from ._values import Data, Json, duration, to_bytes, unpack_values, visible_ascii
+from ._values import Data, Json, duration, to_bytes, visible_ascii
 
 _ATTEMPT_S = 2.0  # doubles whenever an attempt times out
 _PAUSE_MIN_S, _PAUSE_MAX_S = 0.005, 0.5
@@ -39,7 +41,6 @@ _STILL_WAITING = 202
 _REFUSALS_MAX, _REFUSAL_PAUSE_S = 5, 1.0
 _WINDOW_SLACK_S = 300  # keys are kept briefly at first: a short process never acknowledges them
 _WINDOW_FULL_S = 7 * 24 * 3600  # the node's own window limits it
-_PACKED = "application/vnd.holdfast.packed"
 _to_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 
 
@@ -58,6 +59,12 @@ def _quote(data: Data, escapes: list[str]) -> str:
     return to_bytes(data).decode("latin-1").translate(escapes)
 
 
+# Paths, the names of parameters and the idempotency window recur from one request to the next.
+_quote_path = functools.lru_cache(maxsize=64)(lambda path: _quote(path, _PATH_ESCAPES))
+_quote_name = functools.lru_cache(maxsize=64)(lambda name: _quote(name, _QUERY_ESCAPES))
+_window_text = functools.lru_cache(maxsize=64)(lambda window: duration(min(window, _WINDOW_FULL_S)))
+
+
 @dataclass
 class Request:
     method: str
@@ -74,6 +81,7 @@ class Request:
     all_keys: bool = False  # confirms to the node that an empty prefix is no mistake
     may_return_bytes: bool = False  # otherwise a success without JSON is a proxy's page, or was cut off
     reads_items: bool = False  # their values may come as raw bytes behind the JSON
+    skims: bool = False  # its answer may be a SkimmedPage
     meanwhile: Callable[[], None] | None = None  # runs in each attempt, while the node works on the request
     streams: bool = False
     urgent: bool = False  # renews or ends a lease, so it must not wait behind other requests
@@ -87,11 +95,11 @@ class Request:
     result: Any = None  # the JSON of its success
 
     def encode(self, host: str, headers: dict[str, str]) -> bytes:
-        head, separator = f"{self.method} {_quote(self.path, _PATH_ESCAPES)}", "?"
+        head, separator = f"{self.method} {_quote_path(self.path)}", "?"
         for name, value in self.query.items():
             if value is not None and value is not False:
                 text = int(value) if isinstance(value, int) else _quote(value, _QUERY_ESCAPES)
-                head += f"{separator}{_quote(name, _QUERY_ESCAPES)}={text}"
+                head += f"{separator}{_quote_name(name)}={text}"
                 separator = "&"
         head += f" HTTP/1.1\r\nHost: {host}\r\n"
         if self.sent_token:
@@ -107,7 +115,7 @@ class Request:
         if self.all_keys:
             head += "Holdfast-All-Keys: true\r\n"
         if self.reads_items:
-            head += f"Accept: {_PACKED}, application/json\r\n"
+            head += f"Accept: {PACKED}, application/json\r\n"
         return f"{head}\r\n".encode() + body
 
 
@@ -235,7 +243,7 @@ class Caller:
             if request.keyed:
                 may_return = maybe_applied or request.claims or (request.key and not request.brief_key)
                 window = math.inf if may_return else request.wait + timeout + _WINDOW_SLACK_S
-                request.query["idempotency_window"] = duration(min(window, _WINDOW_FULL_S))
+                request.query["idempotency_window"] = _window_text(window)
             try:
                 # A request that cannot be retried gets the whole timeout for its one attempt.
                 answer_by = min(poll_end + (timeout if request.no_retry else attempt_s), deadline)
@@ -355,7 +363,8 @@ class Caller:
                 keep = True
                 return Response(node, connection, status, None, sent)
             body = await connection.read_body(lambda: min(now() + attempt_s, deadline))
-            answer = _read_answer(body, connection.headers.get("content-type", "").lower())
+            read = skim_page if request.skims else read_answer
+            answer = read(body, connection.headers.get("content-type", "").lower())
             if status < 300 and not isinstance(answer, dict) and not request.may_return_bytes:
                 raise ValueError(f"the response is not from a Holdfast node: {bytes(body[:200])!r}")
             # Requests without a retry take no idle connection, so a series of them would pile up theirs.
@@ -377,18 +386,6 @@ class Caller:
             raise error_from({"code": "unknown"} | answer["error"], status)
         details = _unanswered(request, f"{node.authority}: status {status}: {bytes(body[:200])!r}")
         raise Unavailable(details, status) if status >= 500 else Error(details, status)
-
-
-def _read_answer(body: bytearray, content_type: str) -> Any:
-    if content_type.partition(";")[0].strip() != _PACKED:
-        return json.loads(body) if body and "json" in content_type else bytes(body)
-    end = body.index(b"\n")
-    answer = json.loads(body[:end])
-    try:
-        unpack_values(answer, memoryview(body)[end + 1 :])
-    except (AttributeError, LookupError, TypeError):
-        raise ValueError("the response's items are malformed") from None
-    return answer
 
 
 def _doubtful_outcome(request: Request) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Callable, Iterable, Sequence, TypeVar
 
 from . import op
+from ._body import BrokenPage, SkimmedPage
 from ._caller import Caller, Request
 from ._claims import give_back_claims, makes_claim
 from ._credentials import Certificates, Token
@@ -140,6 +141,32 @@ class BaseClient:
     async def _run_one(self, operation: Json, key: str | None, wait: Duration = 0.0) -> Result:
         body = {"operations": [operation]}
         return (await self._run("/batch", body, [operation], key, wait)).results[0]
+
+    async def _list(self, query: Json, limit: int | None, deadline: float, skims: bool) -> Listing:
+        items, query = Listing(more=True), query.copy()
+        page: Json = {"kvs": ()}  # the latest, which is read while the node makes the next
+        count = first_item = first_prefix = 0
+
+        def read_page() -> None:
+            """Each attempt repeats this."""
+            whole = page.read_whole() if isinstance(page, SkimmedPage) else page
+            items[first_item:] = map(read_item, whole["kvs"])
+            items.prefixes[first_prefix:] = sorted(read_prefixes(whole), key=to_bytes, reverse=query["order"] == "desc")
+
+        while items.more and count != limit:
+            if limit is not None:
+                query["limit"] = min(limit - count, _PAGE_KEYS_MAX)
+            page = await self._caller.call(
+                Request(
+                    "GET", "/kv", query, reads_items=True, skims=skims, meanwhile=read_page, timeout=deadline - now()
+                )
+            )
+            first_item, first_prefix = len(items), len(items.prefixes)
+            count += page["count"]
+            items.revision, items.more = page["revision"], page["more"]
+            query["cursor"] = page.get("cursor")
+        read_page()
+        return items
 
 
 class AsyncClient(BaseClient):
@@ -305,25 +332,11 @@ class AsyncClient(BaseClient):
             "delimiter": delimiter,
             "match": match,
         }
-        items, deadline = Listing(more=True), self._deadline(timeout)
-        unread: list[Json] = []  # of the latest page, which is read while the node makes the next
-        listed = 0
-
-        def read_page() -> None:
-            items[listed - len(unread) :] = map(read_item, unread)  # each attempt repeats this
-
-        while items.more and (count := listed + len(items.prefixes)) != limit:
-            if limit is not None:
-                query["limit"] = min(limit - count, _PAGE_KEYS_MAX)
-            request = Request("GET", "/kv", query, reads_items=True, meanwhile=read_page, timeout=deadline - now())
-            page = await self._caller.call(request)
-            unread = page["kvs"]
-            listed += len(unread)
-            items.prefixes += sorted(read_prefixes(page), key=to_bytes, reverse=reverse)
-            items.revision, items.more = page["revision"], page["more"]
-            query["cursor"] = page.get("cursor")
-        read_page()
-        return items
+        deadline = self._deadline(timeout)
+        try:
+            return await self._list(query, limit, deadline, skims=True)
+        except BrokenPage:
+            return await self._list(query, limit, deadline, skims=False)
 
     async def count(
         self,

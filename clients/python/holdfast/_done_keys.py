@@ -7,7 +7,6 @@ then pops are refused. So if no write follows a large response soon, an empty tr
 from __future__ import annotations
 
 import collections
-import contextlib
 
 _PER_REQUEST, _KEYS_MAX = 16, 4096
 SMALL_RESPONSE_MAX = 1024
@@ -29,9 +28,11 @@ class DoneKeys:
     def take(self) -> str:
         """The next value of the header Idempotency-Done, or ""."""
         keys: list[str] = []
-        with contextlib.suppress(IndexError):  # another thread was faster
-            while self._keys and len(keys) < _PER_REQUEST:
+        while self._keys and len(keys) < _PER_REQUEST:
+            try:
                 keys.append(self._keys.popleft())
+            except IndexError:  # another thread was faster
+                break
         if self.large in keys or not keys:
             self.large = None
         return " ".join(keys)

@@ -100,9 +100,11 @@ def _bytes(json: Json, name: str) -> bytes | None:
 
 
 def _value(json: Json) -> bytes | None:
-    """Tries the usual form first, because this runs for each key of a list."""
-    text = json.get("value")
-    return text.encode("utf-8", "surrogateescape") if type(text) is str else _bytes(json, "value")
+    """Tries the usual forms first, because this runs for each key of a list."""
+    data = json.get("value")
+    if type(data) is str:
+        return data.encode("utf-8", "surrogateescape")
+    return data if type(data) is bytes else _bytes(json, "value")
 
 
 def read_key(json: Json, name: str = "key") -> str:
