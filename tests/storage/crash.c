@@ -129,10 +129,13 @@ static void remember(int fd, off_t offset, size_t size)
     }
 }
 
-static void bequeath(bool has_flush_failed)
+static void bequeath_pages(bool has_flush_failed)
 {
     char link[64];
+    struct stat file;
     for (const struct undo *undo = unflushed; undo != NULL; undo = undo->older) {
+        if (fstat(undo->fd, &file) == 0 && file.st_nlink == 0)
+            continue;
         crash_require(crash_shared->n_cached < CRASH_CACHED_MAX, "room for the unflushed writes");
         auto cached = &crash_shared->cached[crash_shared->n_cached++];
         snprintf(link, sizeof link, "/proc/self/fd/%d", undo->fd);
@@ -143,7 +146,7 @@ static void bequeath(bool has_flush_failed)
     }
 }
 
-static void inherit(void)
+static void inherit_pages(void)
 {
     struct stat file;
     while (crash_shared->n_cached > 0) {
@@ -178,25 +181,32 @@ static void free_move(struct move *move)
     free(move);
 }
 
-static int rename_and_remember(const char *from, const char *to)
+static void remember_move(const char *from, const char *to, int replaced)
 {
     char parent[PATH_MAX];
     struct move *move = calloc(1, sizeof *move);
     crash_require(move != NULL, "memory");
-    move->replaced = open(to, O_RDWR | O_CLOEXEC); /* fails for a directory */
-    if (raw_rename(from, to) != 0) {
-        int code = errno;
-        free_move(move);
-        errno = code;
-        return -1;
-    }
+    move->replaced = replaced;
     snprintf(move->from, sizeof move->from, "%s", from);
     snprintf(move->to, sizeof move->to, "%s", to);
     snprintf(parent, sizeof parent, "%s", to);
     crash_require(stat(dirname(parent), &move->directory) == 0, "stat");
     move->older = unflushed_moves;
     unflushed_moves = move;
-    return 0;
+}
+
+static int rename_and_remember(const char *from, const char *to)
+{
+    int replaced = open(to, O_RDWR | O_CLOEXEC); /* fails for a directory */
+    if (raw_rename(from, to) == 0) {
+        remember_move(from, to, replaced);
+        return 0;
+    }
+    int code = errno;
+    if (replaced >= 0)
+        close(replaced);
+    errno = code;
+    return -1;
 }
 
 static void forget_moves(const struct stat *directory)
@@ -213,22 +223,48 @@ static void forget_moves(const struct stat *directory)
     }
 }
 
-/* Returns false if a later change of the directories is in the way.  A file without a name cannot
- * be linked again, so the replaced file comes back as a copy. */
-static bool undo_move(const struct move *move)
+/* A file without a name cannot be linked again, so it comes back as a copy. */
+static void copy_replaced(const struct move *move, const char *path)
 {
     unsigned char page[UNDO_PAGE];
-    if (access(move->from, F_OK) == 0 || raw_rename(move->to, move->from) != 0)
-        return false;
     if (move->replaced < 0)
-        return true;
-    int copy = open(move->to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        return;
+    int copy = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     crash_require(copy >= 0, "create the replaced file");
     ssize_t n;
     for (off_t at = 0; (n = pread(move->replaced, page, sizeof page, at)) > 0; at += n)
         crash_require(raw_pwrite(copy, page, (size_t)n, at) == n, "copy the replaced file");
     close(copy);
+}
+
+/* Returns false if a later change of the directories is in the way. */
+static bool undo_move(const struct move *move)
+{
+    if (access(move->from, F_OK) == 0 || raw_rename(move->to, move->from) != 0)
+        return false;
+    copy_replaced(move, move->to);
     return true;
+}
+
+static void bequeath_moves(void)
+{
+    for (const struct move *move = unflushed_moves; move != NULL; move = move->older) {
+        crash_require(crash_shared->n_moves < 2, "room for the unflushed renames");
+        auto left = &crash_shared->moves[crash_shared->n_moves++];
+        snprintf(left->from, sizeof left->from, "%.127s", move->from);
+        snprintf(left->to, sizeof left->to, "%.127s", move->to);
+        snprintf(left->replaced, sizeof left->replaced, "%.120s.old", move->to);
+        copy_replaced(move, left->replaced);
+    }
+}
+
+static void inherit_moves(void)
+{
+    while (crash_shared->n_moves > 0) {
+        auto left = &crash_shared->moves[--crash_shared->n_moves];
+        remember_move(left->from, left->to, open(left->replaced, O_RDWR | O_CLOEXEC));
+        syscall(SYS_unlinkat, AT_FDCWD, left->replaced, 0);
+    }
 }
 
 /* ---- steps */
@@ -266,10 +302,13 @@ static void lose_power(void)
 [[noreturn]] static void die(const char *name)
 {
     snprintf(crash_shared->where, sizeof crash_shared->where, "%s", name);
-    if (crash_shared->loss < POWER_LOSSES)
+    if (crash_shared->loss < POWER_LOSSES) {
         lose_power();
-    else
-        bequeath(crash_shared->loss == FAIL_FLUSH && strcmp(name, "before an fdatasync") == 0);
+    } else {
+        bequeath_moves();
+        bequeath_pages(crash_shared->loss == FAIL_FLUSH &&
+                       strcmp(name, "before an fdatasync") == 0);
+    }
     kill(getpid(), SIGKILL);
     for (;;)
         pause();
@@ -279,7 +318,8 @@ static void lose_power(void)
 static bool is_crash_step(void)
 {
     return crash_shared != NULL &&
-           atomic_fetch_add(&crash_shared->steps, 1) + 1 == crash_shared->die_at;
+           (atomic_fetch_add(&crash_shared->steps, 1) + 1 == crash_shared->die_at ||
+            (crash_shared->dies_after_rename && unflushed_moves != NULL));
 }
 
 static void step(const char *name)
@@ -462,7 +502,8 @@ pid_t crash_start(struct crash_shared *shared, crash_body_fn *body, void *arg)
     if (pid > 0)
         return pid;
     crash_shared = shared;
-    inherit();
+    inherit_pages();
+    inherit_moves();
     body(arg);
     _exit(0);
 }

@@ -41,7 +41,8 @@ struct crash_write {
 
 /* In memory that outlives the child. */
 struct crash_shared {
-    unsigned die_at; /* the step, from 1; 0: never */
+    unsigned die_at;        /* the step, from 1; 0: never */
+    bool dies_after_rename; /* at the next step; needs `power_loss` */
     bool power_loss;
     enum crash_loss loss;
     uint64_t seed;         /* of what a power loss keeps */
@@ -65,6 +66,10 @@ struct crash_shared {
         char path[128];
         struct crash_write write;
     } cached[CRASH_CACHED_MAX];
+    unsigned n_moves; /* the same for renames */
+    struct {
+        char from[128], to[128], replaced[128];
+    } moves[2];
 };
 
 extern struct crash_shared *crash_shared; /* NULL in a process that is not to die */

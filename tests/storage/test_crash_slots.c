@@ -45,6 +45,7 @@ static struct storage_options options;
 static struct crash_shared *shared;
 static struct error_text message;
 static struct blob *prepared_file;
+static bool opens_directory; /* as a node does; that makes each child slower */
 
 /* ---- what the log should hold */
 
@@ -259,6 +260,11 @@ static void act(struct log_store *log, struct model *model, char action)
 static void run_script(void *end)
 {
     struct log_store *log;
+    struct data_directory *directory;
+    if (opens_directory)
+        crash_require(
+            data_directory_open(node.dir, &node.identity, CHECK_NONE, &directory, &message) == OK,
+            message.text);
     if (open_log(&log) != OK)
         _exit(EXIT_STATUS_IO);
     if (!is_after(seen_by_node(log), shared->durable))
@@ -391,12 +397,29 @@ LOOP_TEST(power_loss_after_a_restart_keeps_the_log, JUST_KILL, FAIL_FLUSH + 1)
     prepare("vua|aaaa", 0);
     first_loss = (enum crash_loss)_i;
     for (first_step = 1; reset(), !run(prepared + 3, first_step, first_loss); first_step++) {
-        bool is_in_second_append = shared->durable > prepared + 1;
-        if (first_loss == FAIL_FLUSH ? strcmp(shared->where, "before an fdatasync") == 0
-                                     : is_in_second_append)
+        bool is_before_flush = strcmp(shared->where, "before an fdatasync") == 0;
+        bool is_after_flush = strstr(shared->where, "after") != NULL;
+        if (is_before_flush || (is_after_flush && first_loss == JUST_KILL))
             cut_everywhere(end_first_process);
     }
     ck_assert_uint_gt(first_step, 20);
+}
+
+static void kill_after_the_rename(void)
+{
+    reset();
+    opens_directory = false;
+    shared->dies_after_rename = true;
+    ck_assert(!run(length, 0, JUST_KILL));
+    shared->dies_after_rename = false;
+    shared->durable = shared->submitted; /* Another defragmentation would flush the directory. */
+    opens_directory = true;
+}
+
+TEST(power_loss_after_a_killed_defragmentation_keeps_the_log)
+{
+    prepare("vua|da", 0);
+    cut_everywhere(kill_after_the_rename);
 }
 
 /* ---- a full disk */
@@ -473,9 +496,9 @@ LOOP_TEST(only_an_append_that_fits_a_slot_is_fast, 0, 12)
     static const struct {
         const char *script;
         unsigned synchronous;
-    } cases[] = { { "vuaa|a", 0 }, { "vuaa|f", 0 },  { "vuaa|F", 1 },
-                  { "vuaa|v", 1 }, { "vuaa|e", 1 },  { "vuaa|r", 1 },
-                  { "vuaa|c", 1 }, { "vuaac|a", 0 }, { "vuaa|V", 1 }, { "vuaa|C", 1 }, { "vuaa|M", 1 }, { "vaa|a", 1 } };
+    } cases[] = { { "vuaa|a", 0 }, { "vuaa|f", 0 }, { "vuaa|F", 1 }, { "vuaa|v", 1 },
+                  { "vuaa|e", 1 }, { "vuaa|r", 1 }, { "vuaa|c", 1 }, { "vuaac|a", 0 },
+                  { "vuaa|V", 1 }, { "vuaa|C", 1 }, { "vuaa|M", 1 }, { "vaa|a", 1 } };
     prepare(cases[_i].script, 0);
     unsigned without = flushes_of(prepared);
     shared->synchronous_writes = 0;

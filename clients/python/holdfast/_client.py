@@ -148,7 +148,7 @@ class BaseClient:
         count = first_item = first_prefix = 0
 
         def read_page() -> None:
-            """Each attempt repeats this."""
+            """Parses the latest page. Each attempt of the next request repeats this."""
             whole = page.read_whole() if isinstance(page, SkimmedPage) else page
             items[first_item:] = map(read_item, whole["kvs"])
             items.prefixes[first_prefix:] = sorted(read_prefixes(whole), key=to_bytes, reverse=query["order"] == "desc")

@@ -200,6 +200,16 @@ static enum err open_existing(struct data_directory *dir, struct identity *ident
     return swap_recover(dir->path, has_state, identity, why);
 }
 
+/* The previous process may have ended between a rename and the flush of its directory.  A power
+ * loss would then bring back the old file, without what this process writes to the new one. */
+static enum err flush_renames(const char *path, struct error_text *why)
+{
+    int code = 0;
+    files_sync(&code, path, ".");
+    files_sync(&code, path, "log");
+    return code == 0 ? OK : storage_fail_code(why, code, "flush", path);
+}
+
 /* Verifies the node's files in the directory, or creates them if there are none.  The caller must
  * hold the directory's lock. */
 static enum err open_existing_or_create(struct data_directory *dir, struct identity *identity,
@@ -208,6 +218,8 @@ static enum err open_existing_or_create(struct data_directory *dir, struct ident
     const char *path = dir->path;
     struct contents found;
     enum err err = read_contents(path, &found, why);
+    if (err == OK && found.log)
+        err = flush_renames(path, why);
     if (err == OK && found.creating)
         err = create_clean_up(path, found.log, why);
     if (err != OK)

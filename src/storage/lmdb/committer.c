@@ -303,7 +303,7 @@ static bool has_unflushed_meta_page(const struct committer *committer)
 static void note_commit(struct committer *committer, const struct effect *effect)
 {
     if (!has_unflushed_meta_page(committer))
-        allocation_on_flush(&committer->allocation, committer->env);
+        allocation_check_meta_pages(&committer->allocation, committer->env);
     allocation_on_commit(&committer->allocation, committer->env,
                          saturating_sub(effect->used_bytes, committer->used_bytes),
                          effect->freed_bytes);
@@ -425,10 +425,11 @@ int committer_flush_inherited(struct committer *committer)
     for (int retries = 0;; retries++) {
         bool may_write = allocation_begin_write(allocation, env, bytes);
         int code = may_write ? lmdb_rewrite_meta_pages(lmdb_fd(env), lmdb_page_bytes(env)) : ENOSPC;
+        bool lacks_space = lmdb_is_disk_full(code);
         if (code == 0)
             code = mdb_env_sync(env, 1);
         allocation_end_write();
-        if (!lmdb_is_disk_full(code) || retries == RETRIES_MAX ||
+        if (!lacks_space || retries == RETRIES_MAX ||
             !allocation_make_space(allocation, env, bytes, may_write ? code : 0))
             return code;
     }

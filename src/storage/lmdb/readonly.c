@@ -291,7 +291,7 @@ static enum err read_slots(struct readonly *readonly)
     enum err err = log_slots_find(readonly->txn, readonly->dbis[TABLE_META], &slots);
     if (err == OK)
         err = log_slots_read(&slots, readonly->env, last_in_rows(readonly), readonly->hidden);
-    /* A running node has no hidden commits, and its slots can be far ahead of this transaction. */
+    /* If a running node has committed meanwhile, its slots may be far ahead, and hide nothing. */
     mdb_env_info(readonly->env, &info);
     if (info.me_last_txnid != mdb_txn_id(readonly->txn)) {
         readonly->hidden->n = 0;

@@ -36,7 +36,7 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
         pending_write_done(node, op, err, outcome);
 }
 
-/* Such a node may lag for long, because one entry can take that long to apply.  But the entry may
+/* One entry can take so long to apply that the node counts as lagging.  But the entry may
  * be the very write that a client waits for, and no other node can give the client its result. */
 static bool is_applying_committed_entries(const struct node *node)
 {

@@ -24,7 +24,7 @@
 
 #include <lmdb.h>
 
-#define LOG_SLOTS_NAME "slots" /* Of the database, and of its only key. */
+#define LOG_SLOTS_NAME "slots" /* The name of the database, and of its only key. */
 
 enum {
     LOG_SLOTS = 2,
@@ -37,7 +37,7 @@ enum {
 struct log_slots {
     MDB_dbi dbi;     /* The handle of their database, or 0 if the log has no slots. */
     uint64_t offset; /* Where the first slot begins in the file. */
-    uint64_t seed;   /* Of their checksums.  It differs between data directories. */
+    uint64_t seed;   /* The seed of their checksums, which differs between data directories. */
     /* Counts how often entries were erased from the log's end.  A slot with another count may hold
      * such entries, which must not return. */
     uint64_t erasures;

@@ -60,7 +60,7 @@ static void switch_to_copy_on_write(struct allocation *allocation, MDB_env *env)
  * in either of these cases:
  *   - The pages have moved on the disk since the last check.
  *   - The pages share their blocks with a reflink copy or a file system snapshot. */
-void allocation_on_flush(struct allocation *allocation, MDB_env *env)
+void allocation_check_meta_pages(struct allocation *allocation, MDB_env *env)
 {
     if (allocation->copies_on_write)
         return;
@@ -80,7 +80,7 @@ void allocation_start(struct allocation *allocation, MDB_env *env)
     allocation->meta_location = 0;
     if (allocation->copies_on_write || files_exist(lmdb_path(env), BALLAST_FILE))
         switch_to_copy_on_write(allocation, env);
-    allocation_on_flush(allocation, env);
+    allocation_check_meta_pages(allocation, env);
     if (!allocation->copies_on_write)
         in_place_start(&allocation->in_place, env, allocation_increment_bytes(allocation, env));
 }
@@ -204,7 +204,7 @@ void allocation_maintain(struct allocation *allocation, MDB_env *env)
         switch_to_copy_on_write(allocation, env);
     /* An idle store makes no commits.  It must still notice when overwrites begin to need new
      * blocks, as they do after a file system snapshot, and refill its reserved space. */
-    allocation_on_flush(allocation, env);
+    allocation_check_meta_pages(allocation, env);
     allocation_on_commit(allocation, env, 0, 0);
     if (bytes > 0 && !serve_request(allocation, env, bytes))
         allocation->refused_until_ms = clock_monotonic_ms() + REFUSED_MS;

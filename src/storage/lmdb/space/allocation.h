@@ -82,8 +82,8 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
  * fdatasync. */
 int allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint64_t bytes);
 
-/* Call before a small commit that moves the end of LMDB's pages to `end`, to make the flushes of the
- * next ones cheaper.  Returns 0 or an errno. */
+/* Call before a small commit that moves the end of LMDB's pages to `end`, to make the flushes of
+ * the next ones cheaper.  Returns 0 or an errno. */
 int allocation_zero_ahead(struct allocation *allocation, MDB_env *env, uint64_t end);
 
 /* Call before writing pages with a total size of `bytes`.  Returns false if the write needs more
@@ -97,7 +97,7 @@ void allocation_end_write(void);
 
 /* Checks whether the file system has turned out to be copy-on-write.  Call this when LMDB's meta
  * pages are on the disk, because such a file system gives them a location only then. */
-void allocation_on_flush(struct allocation *allocation, MDB_env *env);
+void allocation_check_meta_pages(struct allocation *allocation, MDB_env *env);
 /* Call after each commit.  `grown_bytes` is how much the commit increased the total size of the
  * pages in use.  `freed_bytes` is the size of the pages that it freed.
  *
