@@ -44,7 +44,8 @@ function etcdJobs() {
   const { Etcd3 } = createRequire(import.meta.url)("etcd3"); // Unlike import, require searches NODE_PATH.
   const { HOLDFAST_ENDPOINTS, HOLDFAST_CACERT, HOLDFAST_TOKEN } = process.env;
   const db = new Etcd3({
-    hosts: HOLDFAST_ENDPOINTS.split(","),
+    // Node.js refuses an IP address as the name of a TLS server.
+    hosts: HOLDFAST_ENDPOINTS.replaceAll("https://127.0.0.1", "https://localhost").split(","),
     grpcOptions: { "grpc.max_receive_message_length": -1 },
     ...(HOLDFAST_TOKEN && {
       credentials: { rootCertificate: readFileSync(HOLDFAST_CACERT) },

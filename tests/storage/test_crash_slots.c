@@ -303,7 +303,7 @@ static struct blob *read_file(void)
 
 static void reset(void)
 {
-    int fd = open(file, O_WRONLY | O_TRUNC);
+    int fd = open(file, O_WRONLY);
     ck_assert_int_eq(pwrite(fd, prepared_file->data, prepared_file->size, 0),
                      (ssize_t)prepared_file->size);
     close(fd);
@@ -442,6 +442,7 @@ static void fill(void *)
 
 static void reset_on_full_disk(void)
 {
+    ck_assert_int_eq(truncate(file, 0), 0);
     reset();
     shared->no_space = UINT32_MAX;
 }
@@ -463,6 +464,7 @@ TEST(the_replay_works_in_a_log_that_takes_no_more_appends)
 TEST(the_slots_are_added_once_the_disk_has_space)
 {
     prepare("va|ua", 0);
+    reset_on_full_disk();
     shared->no_space = 3; /* for the start, and for two attempts */
     ck_assert(run(length, 0, LOSE_SOME));
     ck_assert_uint_eq(shared->no_space, 0);
