@@ -68,6 +68,10 @@ MUST_CHECK enum err readonly_entries(struct readonly *readonly, raft_index first
  * ERR_CORRUPT if entries are missing in between. */
 MUST_CHECK enum err readonly_bounds(struct readonly *readonly, raft_index *first, raft_index *last);
 
+/* Returns true if one of those two functions has returned ERR_CORRUPT because of the slots. */
+bool readonly_has_unusable_slots(const struct readonly *readonly);
+#define UNUSABLE_SLOTS "has damaged slots, and may have lost its last commits"
+
 struct readonly_item {
     enum state_table table;
     struct slice key;

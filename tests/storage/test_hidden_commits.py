@@ -12,7 +12,7 @@ from support import disk_faults as disk
 from support import ram_disk
 from support.chaos_cluster import ChaosCluster
 from support.cluster import HANG_S, PATIENT, main, wait_for
-from support.commands import output_of
+from support.commands import output_of, run
 from support.log_file import REPLAYED, WITH_SLOTS, keys_in_log, last_index_by_doctor, lmdb_tool, log_format
 
 setUpModule = ram_disk.use_in_module
@@ -169,6 +169,13 @@ class HiddenCommits(unittest.TestCase):
         self.assertGreaterEqual(last_index_by_doctor(self.node), indexes[self.acknowledged[-1]])
         self.assertTrue(self.is_last_write_hidden(), "they change nothing")
         self.expect_replay()
+
+    def test_the_tools_say_when_damage_makes_the_slots_unusable(self):
+        self.hide_a_write()
+        disk.flip(f"{self.node.data}/log/data.mdb", b"erasures")
+        data = f"--data-dir={self.node.data}"
+        for ran in run("inspect", "log", data), run("doctor", data), run("recover", "--yes", *self.node.flags()):
+            self.assertIn("has damaged slots, and may have lost its last commits", ran.stdout + ran.stderr)
 
     def test_recover_keeps_a_hidden_write(self):
         self.hide_a_write()

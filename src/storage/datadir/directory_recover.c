@@ -262,9 +262,10 @@ static enum err read_entries(struct plan *plan, struct error_text *why)
         err = readonly_bounds(plan->log, &first, &last);
     if (err == OK && last == 0)
         readonly_number(plan->log, "base_index", &last);
-    if (err == ERR_CORRUPT || err == ERR_NOT_FOUND)
-        error_text_set(&found->log_fault,
-                       "has a gap or a damaged row, and may have lost its last commit");
+    if (readonly_has_unusable_slots(plan->log))
+        error_text_set(&found->log_fault, UNUSABLE_SLOTS);
+    else if (err == ERR_CORRUPT || err == ERR_NOT_FOUND)
+        error_text_set(&found->log_fault, "has a gap or a damaged row");
     else if (err != OK)
         return fail_to_read(plan, "log", why);
     else if (!has_fault(found->log_fault.text) && last != found->last)

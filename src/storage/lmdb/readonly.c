@@ -300,6 +300,11 @@ static enum err read_slots(struct readonly *readonly)
     return readonly->hidden_err = err;
 }
 
+bool readonly_has_unusable_slots(const struct readonly *readonly)
+{
+    return readonly->hidden_err == ERR_CORRUPT;
+}
+
 struct entries_visit {
     raft_index first;
     readonly_entry_fn *fn;

@@ -44,6 +44,7 @@ void inspect_print(void *arg)
 int inspect_close(struct inspect *inspect, struct readonly *readonly, const char *what,
                   enum err err, int status)
 {
+    bool is_in_slots = readonly_has_unusable_slots(readonly);
     readonly_close(readonly);
     inspect_print(inspect);
     fclose(inspect->out);
@@ -51,6 +52,8 @@ int inspect_close(struct inspect *inspect, struct readonly *readonly, const char
     if (err == OK)
         return status;
     fflush(stdout);
+    if (is_in_slots)
+        return command_fail(COMMAND_FAILED, "the log in %s " UNUSABLE_SLOTS, inspect->path);
     return command_fail(COMMAND_FAILED, "the %s in %s cannot be read further: %s", what,
                         inspect->path, err == ERR_CORRUPT ? "a page is damaged" : err_text(err));
 }

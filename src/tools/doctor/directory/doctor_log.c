@@ -100,6 +100,10 @@ void doctor_check_log(struct directory_check *directory)
         return;
     directory_check_catch_faults(directory, READONLY_LOG);
     enum err err = walk_log(&walk, 0, on_entry);
+    if (err != OK && readonly_has_unusable_slots(directory->log)) {
+        problem(directory->report, "log", directory_check_advice(directory), UNUSABLE_SLOTS);
+        return;
+    }
     if (err != OK) {
         problem(directory->report, "log", directory_check_advice(directory),
                 "cannot be read after entry %" PRIu64 ": %s", check.last, err_text(err));
