@@ -454,7 +454,7 @@ TEST(the_replay_works_in_a_log_that_takes_no_more_appends)
     prepare("vu|", 0);
     ck_assert(crash_wait(crash_start(shared, fill, NULL), shared));
     memset(text + prepared, 'f', shared->durable - prepared);
-    strcat(text, "|");
+    text[shared->durable] = '|';
     tear_down();
     prepare(text, LOG_SLOTS);
     /* The file no longer has the blocks of its reserve, and gets none. */

@@ -144,8 +144,8 @@ static bool decode(const struct log_slots *slots, const unsigned char *slot, str
 enum err log_slots_read(const struct log_slots *slots, MDB_env *env, raft_index last,
                         struct hidden_commits *out)
 {
-    struct log_row rows[LOG_SLOTS];
-    size_t got, n = 0;
+    struct log_row rows[LOG_SLOTS] = { 0 };
+    size_t got;
     out->n = 0;
     if (slots->dbi == 0)
         return OK;
@@ -154,10 +154,11 @@ enum err log_slots_read(const struct log_slots *slots, MDB_env *env, raft_index 
     if (got < sizeof out->bytes)
         return ERR_CORRUPT;
     for (unsigned i = 0; i < LOG_SLOTS; i++)
-        n += decode(slots, out->bytes[i], &rows[n]);
-    bool is_reversed = n == LOG_SLOTS && rows[1].first < rows[0].first;
-    for (size_t i = 0; i < n; i++) {
-        struct log_row row = rows[is_reversed ? 1 - i : i];
+        if (!decode(slots, out->bytes[i], &rows[i]))
+            rows[i].first = 0; /* It follows no log. */
+    unsigned older = rows[1].first < rows[0].first;
+    for (unsigned i = 0; i < LOG_SLOTS; i++) {
+        struct log_row row = rows[(older + i) % LOG_SLOTS];
         if (row.first > last + 1)
             return ERR_CORRUPT;
         if (row.first == last + 1) {
