@@ -151,6 +151,21 @@ TEST(a_start_commits_both_slots)
     expect_log(&h, 1, "1*8");
 }
 
+/* The appends cross several stretches of zeros, and the file's end. */
+TEST(zeros_are_written_ahead_of_small_appends_and_spare_their_pages)
+{
+    enum { STRETCH = 256 * 1024, LAST = 200 };
+    unsigned char *unused = file + STRETCH + 16 * PAGE;
+    harness_open(&h);
+    memset(unused, 0xff, PAGE);
+    append(8, 1, 8000);
+    ck_assert_uint_eq(unused[0], 0);
+    for (raft_index index = 9; index <= LAST; index++)
+        append(index, 1, 8000);
+    harness_reopen(&h);
+    expect_log(&h, 1, "1*200");
+}
+
 TEST(a_torn_last_slot_is_ignored)
 {
     slot_from(7)[50] ^= 1;
