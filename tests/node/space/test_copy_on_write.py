@@ -120,6 +120,20 @@ class CopyOnWrite(unittest.TestCase):
                     target = f"/kv?prefix={prefix}"
                     self.assertEqual(request("DELETE", target) or request("DELETE", target), 200)
 
+    def test_the_state_leaves_the_log_its_ballast_under_a_hidden_quota(self):
+        """The blocks that the log has released for a write can end up in the state's ballast."""
+        with self.node_on("btrfs", "hidden"):
+            self.assertEqual(self.node.put("gone/1", VALUE).status, 200)
+            self.wait_flushed()
+            self.assertEqual(self.node.stop(), 0)
+            os.truncate(self.node.data + "/log/ballast", 0)
+            self.disk.update_figures()
+            with contextlib.suppress(OSError), open(self.node.data + "/state/ballast", "ab") as ballast:
+                while True:
+                    os.posix_fallocate(ballast.fileno(), os.fstat(ballast.fileno()).st_size, MIB)
+            self.node.start().cluster.wait_leader()
+            self.delete("gone")
+
     def test_the_ballast_is_released_although_btrfs_refuses_to_shorten_it(self):
         with self.node_on("btrfs", "visible"):
             for key in "gone/1", "later/1", "kept":

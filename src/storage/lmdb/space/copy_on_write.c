@@ -133,11 +133,27 @@ static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
     return code;
 }
 
+/* Under a quota that it cannot see, the state may have taken the blocks that the log's ballast has
+ * released.  Without them the log could store no delete.  So if this ballast is below its minimum,
+ * this function frees a piece of what the state's has above it, and returns true. */
+static bool reclaim_from_state(const struct copy_on_write *blocks, MDB_env *env)
+{
+    char state[ENV_PATH_MAX];
+    return ballast_bytes(lmdb_path(env)) < blocks->min_bytes &&
+           files_join(state, lmdb_path(env), "../state") == 0 &&
+           ballast_bytes(state) > blocks->min_bytes &&
+           release_ballast_piece(state, blocks->increment_bytes) > 0;
+}
+
 static void resize_ballast(struct copy_on_write *blocks, MDB_env *env)
 {
     blocks->target_bytes = MAX(blocks->target_bytes, blocks->min_bytes);
     shrink_ballast(blocks, env, roundup(blocks->target_bytes, blocks->increment_bytes));
     int code = grow_ballast(blocks, env);
+    while (code == EDQUOT && reclaim_from_state(blocks, env)) {
+        blocks->regrow_after_ms = 0;
+        code = grow_ballast(blocks, env);
+    }
     if (code == EIO || code == EROFS)
         panic(EXIT_STATUS_IO, "cannot write %s/" BALLAST_FILE ": %s", lmdb_path(env),
               mdb_strerror(code));
