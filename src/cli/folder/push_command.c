@@ -8,39 +8,37 @@
  * half as much after each refusal. */
 #include <base/blob.h>
 #include <base/config/command_line.h>
-#include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
 #include <base/panic.h>
 #include <base/progress_report.h>
-#include <base/slice.h>
 #include <cli/commands.h>
 #include <cli/folder/comparison.h>
 #include <cli/folder/folder_read.h>
 #include <cli/folder/listing.h>
+#include <cli/folder/push_limits.h>
 #include <cli/keys/past_commands.h>
 #include <cli/session/output.h>
 #include <cli/session/session.h>
 #include <holdfast/client.h>
-#include <tools/quota_row.h>
 
-#include <cjson/cJSON.h>
-#include <inttypes.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum { GUARDS = 2, PART_KEYS_MAX = BATCH_OPS_MAX - GUARDS, WRITE_TIMEOUT_MS = 30 * 1000 };
+enum { WRITE_TIMEOUT_MS = 30 * 1000 };
 
 struct push {
     struct session *session;
     struct comparison *comparison;
     struct holdfast_call call;
     struct holdfast_bytes prefix;
-    struct holdfast_op *ops; /* One for each difference. */
-    uint64_t n_keys;         /* The number of keys that the prefix should have now. */
-    size_t done;             /* The number of ops that have been applied. */
-    uint64_t first_revision; /* The revision of the first part, or 0. */
+    struct difference *changes; /* The differences, in the order in which they are sent. */
+    struct holdfast_op *ops;    /* One for each change. */
+    uint64_t n_keys;            /* The number of keys that the prefix should have now. */
+    size_t done;                /* The number of ops that have been applied. */
+    uint64_t first_revision;    /* The revision of the first part, or 0. */
 };
 
 static int read_both(struct session *session, struct comparison *c)
@@ -58,93 +56,6 @@ static int read_both(struct session *session, struct comparison *c)
     return comparison_read_keys(session, &c->keys);
 }
 
-static size_t change_size(const struct comparison *c)
-{
-    size_t bytes = 0;
-    for (size_t i = 0; i < c->n; i++) {
-        const struct difference *d = &c->differences[i];
-        bytes += c->keys.root->size + d->name.size + (d->after != NULL ? d->after->value->size : 0);
-    }
-    return bytes;
-}
-
-/* The nodes may allow more than the default size, so that is only a warning. */
-static bool fits_request(const struct session *session, const struct comparison *c)
-{
-    size_t bytes = change_size(c) + GUARDS * c->keys.root->size;
-    if (session->flags.in_parts)
-        return true;
-    if (c->n > PART_KEYS_MAX || bytes > REQUEST_SIZE_MAX)
-        return print_failure("this push needs --in-parts");
-    if (bytes > REQUEST_SIZE_DEFAULT)
-        fprintf(stderr,
-                "holdfast: this push (%s) exceeds the default --max-request-size, so it may need "
-                "--in-parts\n",
-                SIZE_TEXT(bytes));
-    return true;
-}
-
-static int64_t charge_of(const struct blob *key, const struct listed *item)
-{
-    return item != NULL ? (int64_t)(key->size + item->value->size + KEY_OVERHEAD) : 0;
-}
-
-static bool would_exceed(uint64_t limit, uint64_t use, int64_t change)
-{
-    return limit > 0 && change > 0 && use + (uint64_t)change > limit;
-}
-
-/* Like the nodes, judges the net effect on the keys under the quota's prefix. */
-static bool fits_quota(const struct comparison *c, const struct quota_row *quota)
-{
-    struct slice prefix = quota_row_name(quota), root = blob_slice(c->keys.root);
-    int64_t keys = 0, bytes = 0;
-    if (!slice_has_prefix(root, prefix) && !slice_has_prefix(prefix, root))
-        return true;
-    for (size_t i = 0; i < c->n; i++) {
-        const struct difference *d = &c->differences[i];
-        struct blob *key = listing_path(&c->keys, d->name);
-        if (slice_has_prefix(blob_slice(key), prefix)) {
-            keys += (d->after != NULL) - (d->before != NULL);
-            bytes += charge_of(key, d->after) - charge_of(key, d->before);
-        }
-        blob_unref(key);
-    }
-    bool has_too_many = would_exceed(quota->max_keys, quota->keys, keys);
-    if (!has_too_many && !would_exceed(quota->max_bytes, quota->bytes, bytes))
-        return true;
-    fputs("holdfast: this push would exceed the quota of ", stderr);
-    text_quote(stderr, prefix, prefix.size);
-    fprintf(stderr, ": %" PRIu64 " %s, and the limit is %" PRIu64 "\n",
-            has_too_many ? quota->keys + (uint64_t)keys : quota->bytes + (uint64_t)bytes,
-            has_too_many ? "keys" : "bytes", has_too_many ? quota->max_keys : quota->max_bytes);
-    return false;
-}
-
-/* Says nothing of quotas that the client may not list, or if the request fails. */
-static bool fits_quotas(const struct session *session, const struct comparison *c)
-{
-    bool fits = true;
-    struct holdfast_result *result = holdfast_document(session->db, "/quotas", &session->call);
-    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size), *item;
-    cJSON_ArrayForEach(item, tree_get(json, "quotas"))
-    {
-        struct quota_row quota;
-        quota_row_read(item, "prefix", &quota);
-        fits &= fits_quota(c, &quota);
-    }
-    cJSON_Delete(json);
-    holdfast_result_free(result);
-    return fits;
-}
-
-/* A preview may lack the permission to write, so it cannot try what the nodes accept. */
-static bool fits_limits(const struct session *session, const struct comparison *c)
-{
-    bool fits = fits_request(session, c);
-    return (c->n_puts == 0 || fits_quotas(session, c)) && fits;
-}
-
 /* ---- sending */
 
 static size_t size_of(const struct holdfast_op *op)
@@ -156,14 +67,14 @@ static size_t size_of(const struct holdfast_op *op)
 static struct holdfast_result *send_ops(const struct push *push, size_t first, size_t n,
                                         uint64_t n_keys)
 {
-    const struct holdfast_comparison guards[GUARDS] = {
+    const struct holdfast_comparison guards[PUSH_GUARDS] = {
         { push->prefix, true, HOLDFAST_HAS_COUNT, HOLDFAST_EQUAL, .number = n_keys },
         { push->prefix, true, HOLDFAST_HAS_REVISION, HOLDFAST_LESS_OR_EQUAL,
           .number = push->comparison->revision },
     };
     struct holdfast_txn txn = HOLDFAST_TXN_INIT;
     txn.comparisons = guards;
-    txn.n_comparisons = GUARDS;
+    txn.n_comparisons = PUSH_GUARDS;
     txn.then_ops = &push->ops[first];
     txn.n_then = n;
     return holdfast_txn(push->session->db, &txn, &push->call);
@@ -175,7 +86,7 @@ static int check_largest(const struct push *push)
 {
     const struct comparison *c = push->comparison;
     size_t largest = 0;
-    for (size_t i = 0; i < c->n_puts; i++)
+    for (size_t i = 0; i < c->n; i++)
         largest = size_of(&push->ops[i]) > size_of(&push->ops[largest]) ? i : largest;
     struct holdfast_result *result = send_ops(push, largest, 1, UINT32_MAX);
     char hint[LISTING_QUOTED_MAX + 128];
@@ -187,7 +98,7 @@ static int check_largest(const struct push *push)
         return client_fail_with(push->session, result, "nothing was changed");
     snprintf(hint, sizeof hint,
              "the file %s (%s) is too large for the nodes' --max-request-size; nothing was changed",
-             QUOTED_PATH(&c->files, c->differences[largest].name),
+             QUOTED_PATH(&c->files, push->changes[largest].name),
              SIZE_TEXT(push->ops[largest].value.size));
     return client_fail_with(push->session, result, hint);
 }
@@ -198,7 +109,7 @@ static size_t next_part(const struct push *push, size_t bytes_max, size_t *bytes
     size_t n = 1, left = push->comparison->n - push->done;
     const struct holdfast_op *ops = &push->ops[push->done];
     *bytes = size_of(&ops[0]);
-    while (n < left && n < PART_KEYS_MAX && *bytes + size_of(&ops[n]) <= bytes_max)
+    while (n < left && n < PUSH_PART_KEYS_MAX && *bytes + size_of(&ops[n]) <= bytes_max)
         *bytes += size_of(&ops[n++]);
     return n;
 }
@@ -227,8 +138,8 @@ static int finish_part(struct push *push, size_t n, struct holdfast_result *resu
     c->revision = revision;
     push->first_revision = push->done == 0 ? revision : push->first_revision;
     for (; n > 0; n--, push->done++) {
-        push->n_keys += c->differences[push->done].before == NULL;
-        push->n_keys -= c->differences[push->done].after == NULL;
+        push->n_keys += push->changes[push->done].before == NULL;
+        push->n_keys -= push->changes[push->done].after == NULL;
     }
     return COMMAND_OK;
 }
@@ -237,13 +148,16 @@ static int allow_parts(const struct push *push)
 {
     progress_line_clear();
     int status = check_largest(push);
-    if (status != COMMAND_OK || push->session->flags.in_parts)
+    if (status != COMMAND_OK)
         return status;
+    if (push->session->flags.in_parts)
+        return push_limits_allow_parts(push->session, push->comparison) ? COMMAND_OK
+                                                                        : COMMAND_FAILED;
     return usage_error("the change (%s, %s) is too large for one transaction, which holds %d keys "
                        "and the nodes' --max-request-size; nothing was changed; --in-parts applies "
                        "it in several revisions, between which readers see a part of it",
                        COUNTED(push->comparison->n, "key"),
-                       SIZE_TEXT(change_size(push->comparison)), PART_KEYS_MAX);
+                       SIZE_TEXT(push_limits_size(push->comparison)), PUSH_PART_KEYS_MAX);
 }
 
 static int send_all(struct push *push)
@@ -310,19 +224,33 @@ static char *undo_command(const struct push *push)
     return text;
 }
 
+/* What frees room under a quota goes before what needs room.  The caller frees the array. */
+static struct difference *order_changes(const struct comparison *c)
+{
+    struct difference *changes = memory_new_array(c->n, sizeof *changes), *next = changes;
+    for (size_t i = 0; i < c->n; i++)
+        if (!push_limits_grows(&c->differences[i]))
+            *next++ = c->differences[i];
+    for (size_t i = 0; i < c->n; i++)
+        if (push_limits_grows(&c->differences[i]))
+            *next++ = c->differences[i];
+    return changes;
+}
+
 static int write_keys(struct session *session, struct comparison *c)
 {
     struct push push = { .session = session,
                          .comparison = c,
                          .call = session->call,
                          .prefix = holdfast_bytes(c->keys.root->data, c->keys.root->size),
+                         .changes = order_changes(c),
                          .ops = memory_new_array(c->n, sizeof *push.ops),
                          .n_keys = c->keys.n + c->keys.hidden };
     struct blob **keys = memory_new_array(c->n, sizeof(struct blob *));
     push.call.timeout_ms = push.call.timeout_ms != 0 ? push.call.timeout_ms : WRITE_TIMEOUT_MS;
     for (size_t i = 0; i < c->n; i++) {
-        const struct listed *after = c->differences[i].after;
-        keys[i] = listing_path(&c->keys, c->differences[i].name);
+        const struct listed *after = push.changes[i].after;
+        keys[i] = listing_path(&c->keys, push.changes[i].name);
         push.ops[i].type = after != NULL ? HOLDFAST_OP_SET : HOLDFAST_OP_DELETE;
         push.ops[i].key = holdfast_bytes(keys[i]->data, keys[i]->size);
         if (after != NULL)
@@ -330,8 +258,8 @@ static int write_keys(struct session *session, struct comparison *c)
     }
     int status = send_all(&push);
     if (status != COMMAND_OK && push.done > 0)
-        command_fail(status, "applied %zu of %s; push again to apply the rest", push.done,
-                     COUNTED(c->n, "change"));
+        command_fail(status, "applied %zu of %s; push again once the cause is gone, or undo them",
+                     push.done, COUNTED(c->n, "change"));
     if (push.done > 0) {
         c->undo_reverts_later_changes =
             push.first_revision != c->revision || !cluster_can_undo(&push);
@@ -341,12 +269,14 @@ static int write_keys(struct session *session, struct comparison *c)
         blob_unref(keys[i]);
     free(keys);
     free(push.ops);
+    free(push.changes);
     return status;
 }
 
 int client_push(struct session *session, int argc, char **argv)
 {
-    static const struct direction push = { true, read_both, fits_limits, write_keys, NULL };
+    static const struct direction push = { true, read_both, push_limits_allow_preview, write_keys,
+                                           NULL };
     (void)argc;
     return comparison_run(session, &push, argv[0], argv[1]);
 }
