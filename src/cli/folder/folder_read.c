@@ -24,6 +24,8 @@ struct walk {
     const struct listing *keys; /* NULL for a push. */
     const struct client_flags *flags;
     bool is_locked;
+    struct survey *survey; /* NULL for a pull. */
+    bool skips_content;
     char real_root[PATH_MAX]; /* For a push, the folder's path without links. */
     /* The name of the current file, or of the current folder with its slash. */
     char name[LISTING_NAME_MAX + sizeof "/" + LISTING_PART_MAX + sizeof "/"];
@@ -137,6 +139,9 @@ static bool add_source(struct walk *walk, int folder, const char *part,
                  EXACT_SIZE_TEXT(VALUE_SIZE_MAX));
         return refuse(walk, text);
     }
+    survey_add(walk->survey, name_of(walk), &status);
+    if (walk->skips_content)
+        return true;
     struct blob *value = read_file(folder, part, (size_t)status.st_size, &why);
     if (value == NULL)
         return refuse(walk, why);
@@ -205,6 +210,8 @@ static bool add_entry(struct walk *walk, int folder, const char *part,
     walk->out->hidden++;
     if (walk->keys != NULL)
         add_hidden_target(walk, folder, part);
+    else
+        survey_add_hidden(walk->survey, name_of(walk));
     return true;
 }
 
@@ -215,13 +222,6 @@ static bool is_own_ancestor(const struct ancestor *self)
             above->status.st_ino == self->status.st_ino)
             return true;
     return false;
-}
-
-static bool was_modified(int fd, const struct stat *before)
-{
-    struct stat now;
-    return fstat(fd, &now) != 0 || now.st_mtim.tv_sec != before->st_mtim.tv_sec ||
-           now.st_mtim.tv_nsec != before->st_mtim.tv_nsec;
 }
 
 /* Closes `fd`.  If it is negative, reports errno. */
@@ -247,9 +247,8 @@ static bool walk_folder(struct walk *walk, int fd, const struct ancestor *parent
         ok = add_entry(walk, fd, entry->d_name, &self);
         walk->size = size;
     }
-    /* A checkout, or an update of a ConfigMap, would give a mix of two versions. */
-    if (ok && walk->keys == NULL && was_modified(fd, &self.status))
-        ok = refuse(walk, "it changed while it was being read");
+    if (walk->survey != NULL)
+        survey_add(walk->survey, name_of(walk), &self.status);
     closedir(folder);
     return ok;
 }
@@ -262,9 +261,12 @@ static bool walk_root(struct walk *walk, int folder, const char *path)
     return ok;
 }
 
-bool folder_read_source(const char *path, struct listing *out)
+bool folder_read_source(const char *path, struct listing *out, struct survey *survey)
 {
-    struct walk walk = { .out = out };
+    struct listing none = { .root = survey->stamps.root };
+    struct walk walk = { .out = out != NULL ? out : &none,
+                         .survey = survey,
+                         .skips_content = out == NULL };
     return realpath(path, walk.real_root) != NULL ? walk_root(&walk, AT_FDCWD, walk.real_root)
                                                   : refuse_errno(&walk);
 }

@@ -4,13 +4,14 @@
 #define CLI_FOLDER_FOLDER_READ_H
 
 #include <cli/folder/listing.h>
+#include <cli/folder/survey.h>
 #include <cli/session/client_flags.h>
 
 #include <inttypes.h>
 
 /* For a push: reads every file that is not hidden.  Follows the links that stay in the folder, and
- * fails for anything else that cannot become a key. */
-bool folder_read_source(const char *path, struct listing *out);
+ * fails for anything else that cannot become a key.  If `out` is NULL, it only fills `survey`. */
+bool folder_read_source(const char *path, struct listing *out, struct survey *survey);
 
 /* The name of a file that a pull has not renamed yet, from a random number and a counter. */
 #define FOLDER_TEMPORARY_FORMAT ".holdfast-%016" PRIx64 "-%zu"

@@ -17,6 +17,7 @@
 #include <cli/folder/folder_read.h>
 #include <cli/folder/listing.h>
 #include <cli/folder/push_limits.h>
+#include <cli/folder/survey.h>
 #include <cli/keys/past_commands.h>
 #include <cli/session/output.h>
 #include <cli/session/session.h>
@@ -41,10 +42,24 @@ struct push {
     uint64_t first_revision;    /* The revision of the first part, or 0. */
 };
 
-static int read_both(struct session *session, struct comparison *c)
+/* ---- reading */
+
+/* A checkout, or an update of a ConfigMap, would give a mix of two versions. */
+static bool is_unchanged(const char *folder, struct survey *first)
 {
-    if (!folder_read_source(c->folder, &c->files))
+    struct survey second;
+    survey_init(&second, folder);
+    bool ok = folder_read_source(folder, NULL, &second) && survey_agrees(first, &second);
+    survey_fini(&second);
+    return ok;
+}
+
+static int read_files(const struct session *session, struct comparison *c, struct survey *survey)
+{
+    if (!folder_read_source(c->folder, &c->files, survey))
         return COMMAND_USAGE;
+    c->files.hidden = survey->hidden.n;
+    survey_print_omissions(survey);
     if (c->files.n == 0 && session->flags.deletes && !session->flags.yes)
         return usage_error("the folder %s has no files, so --delete would remove all keys; nothing "
                            "was changed; if you want that, add --yes",
@@ -53,7 +68,21 @@ static int read_both(struct session *session, struct comparison *c)
         if (c->keys.root->size + c->files.items[i].name.size > KEY_SIZE_MAX)
             return usage_error("the key for %s would be longer than %d bytes; nothing was changed",
                                QUOTED_PATH(&c->files, c->files.items[i].name), KEY_SIZE_MAX);
-    return comparison_read_keys(session, &c->keys);
+    return COMMAND_OK;
+}
+
+static int read_both(struct session *session, struct comparison *c)
+{
+    struct survey survey;
+    survey_init(&survey, c->folder);
+    int status = read_files(session, c, &survey);
+    if (status == COMMAND_OK)
+        status = comparison_read_keys(session, &c->keys);
+    /* This comes last, so that a slow writer has had time to show itself. */
+    if (status == COMMAND_OK && !is_unchanged(c->folder, &survey))
+        status = COMMAND_USAGE;
+    survey_fini(&survey);
+    return status;
 }
 
 /* ---- sending */
