@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 enum { APPLIED_SHOWN_MAX = 20 };
 
@@ -204,6 +205,12 @@ bool comparison_only_shows(const struct client_flags *flags)
     return flags->dry_run || flags->check;
 }
 
+/* A pipe or a file is often the log of a job, which more people may read than the keys. */
+static bool shows_values(const struct client_flags *flags)
+{
+    return flags->diff || (flags->dry_run && isatty(STDOUT_FILENO));
+}
+
 static void print_differences(const struct comparison *c, const struct client_flags *flags,
                               bool with_values)
 {
@@ -288,7 +295,7 @@ static int compare_and_apply(struct session *session, const struct direction *di
     if (status == COMMAND_OK && flags->json) {
         print_json(c, flags);
     } else if (status == COMMAND_OK) {
-        print_differences(c, flags, flags->dry_run);
+        print_differences(c, flags, shows_values(flags));
         print_summary(c, flags);
     }
     fflush(stdout);
@@ -308,6 +315,10 @@ int comparison_run(struct session *session, const struct direction *direction, c
     struct comparison c = { .folder = folder, .ctx = direction->ctx };
     struct holdfast_bytes root;
     struct error_text why;
+    if (session->flags.diff && !comparison_only_shows(&session->flags))
+        return usage_error("--diff needs --dry-run or --check");
+    if (session->flags.diff && session->flags.json)
+        return usage_error("--diff prints text; leave out --output=json");
     if (!client_key(&session->flags, prefix, &root))
         return COMMAND_USAGE;
     /* An unset variable of a script must not select all keys. */

@@ -72,7 +72,7 @@ struct client_flags {
     const char *backup; /* The backup that is read instead of a cluster, or NULL. */
     /* If true, `import` accepts an export file that lacks its final checksum line. */
     bool partial;
-    bool deletes, check, in_parts;
+    bool deletes, check, diff, in_parts;
     unsigned permissions;           /* Of the files that `pull` writes, or 0. */
     const char *role;               /* The roles for `token create`, separated by commas. */
     uint64_t role_rate, role_bytes; /* The limits for `role set`, or 0. */
