@@ -153,6 +153,8 @@ const struct flag client_flags[] = {
       read_optional_duration, AT(quiet), .max = TIMEOUT_MAX_MS, .groups = FLAG_WATCH | FLAG_EXEC },
     { "restart", NULL, "start the command again when its variables change", flag_true, AT(restart),
       .groups = FLAG_EXEC },
+    { "keep-case", NULL, "do not turn the names into capitals, as for http_proxy", flag_true,
+      AT(keep_case), .groups = FLAG_EXEC },
     { "file", "FILE", "read the operations from a file", flag_path, AT(file), .groups = FLAG_FILE },
     { "wait", "DURATION",
       "wait at most this long until the comparisons hold, or each pop finds a key", flag_duration,

@@ -55,7 +55,7 @@ struct client_flags {
     bool if_present, until_restart, slow;
     bool exact, initial, previous;
     struct optional_duration quiet;
-    bool restart;
+    bool restart, keep_case;
     uint64_t from_revision; /* The revision at which a watch begins.  0 means the next revision. */
     char *prefix, *start, *end, *delimiter, *match;
     /* The most keys or changes to print, where 0 means all.  For `lock`, the most holders, where 0

@@ -44,15 +44,53 @@ static const char *const code_loading_names[] = {
     "PHPRC", "PHP_INI_SCAN_DIR", "ERL_*FLAGS", "ERL_LIBS", "TCLLIBPATH", "R_PROFILE*"
 };
 
+/* A login, a container or a service manager sets these by itself.  So a value that is present is
+ * not the user's choice to override a key, as it is for any other variable. */
+static const char *const ambient_names[] = { "USER",
+                                             "USERNAME",
+                                             "LOGNAME",
+                                             "HOSTNAME",
+                                             "MAIL",
+                                             "LANG",
+                                             "LANGUAGE",
+                                             "LC_*",
+                                             "TZ",
+                                             "TERM",
+                                             "COLORTERM",
+                                             "DISPLAY",
+                                             "PWD",
+                                             "OLDPWD",
+                                             "SHLVL",
+                                             "TMPDIR",
+                                             "SSH_AUTH_SOCK",
+                                             "SSH_CLIENT",
+                                             "SSH_CONNECTION",
+                                             "SSH_TTY",
+                                             "SUDO_*",
+                                             "XDG_*",
+                                             "INVOCATION_ID",
+                                             "container",
+                                             "KUBERNETES_PORT*",
+                                             "KUBERNETES_SERVICE_*" };
+
 struct entry {
     char *key; /* Quoted and shortened, for messages. */
     char *name, *value;
 };
 
+/* Any letter case counts, because some programs, such as npm, accept any. */
 static bool loads_code(const char *name)
 {
     for (size_t i = 0; i < sizeof code_loading_names / sizeof code_loading_names[0]; i++)
-        if (fnmatch(code_loading_names[i], name, 0) == 0)
+        if (fnmatch(code_loading_names[i], name, FNM_CASEFOLD) == 0)
+            return true;
+    return false;
+}
+
+static bool is_ambient(const char *name)
+{
+    for (size_t i = 0; i < sizeof ambient_names / sizeof ambient_names[0]; i++)
+        if (fnmatch(ambient_names[i], name, 0) == 0)
             return true;
     return false;
 }
@@ -69,7 +107,7 @@ static char *quoted(struct holdfast_bytes key)
 }
 
 /* Returns NULL if `rest` is not ASCII. */
-static char *name_of(const unsigned char *rest, size_t size)
+static char *name_of(const unsigned char *rest, size_t size, bool keeps_case)
 {
     char *name = memory_new(size + 1);
     for (size_t i = 0; i < size; i++) {
@@ -77,7 +115,8 @@ static char *name_of(const unsigned char *rest, size_t size)
             free(name);
             return NULL;
         }
-        name[i] = (char)(isalnum(rest[i]) ? toupper(rest[i]) : '_');
+        int letter = keeps_case ? rest[i] : toupper(rest[i]);
+        name[i] = (char)(isalnum(letter) ? letter : '_');
     }
     return name;
 }
@@ -98,8 +137,14 @@ static char *value_of(const char *data, size_t size)
     return value;
 }
 
-static bool add_entry(struct environment *out, size_t prefix_size, const struct holdfast_kv *kv,
-                      struct error_text *why)
+static bool is_overridden(const struct entry *entry)
+{
+    const char *present = getenv(entry->name);
+    return present != NULL && strcmp(present, entry->value) != 0;
+}
+
+static bool add_entry(struct environment *out, size_t prefix_size, bool keeps_case,
+                      const struct holdfast_kv *kv, struct error_text *why)
 {
     const unsigned char *key = kv->key.data;
     bool is_folder = key[kv->key.size - 1] == '/' && kv->value.size == 0; /* Consul has these. */
@@ -108,9 +153,9 @@ static bool add_entry(struct environment *out, size_t prefix_size, const struct 
     if (out->n_entries == VARIABLES_MAX)
         return reject(why, "the prefix has more than %d keys; choose a longer one", VARIABLES_MAX);
     struct entry *entry = &out->entries[out->n_entries++];
-    *entry =
-        (struct entry){ quoted(kv->key), name_of(key + prefix_size, kv->key.size - prefix_size),
-                        value_of(kv->value.data, kv->value.size) };
+    *entry = (struct entry){ quoted(kv->key),
+                             name_of(key + prefix_size, kv->key.size - prefix_size, keeps_case),
+                             value_of(kv->value.data, kv->value.size) };
     if (entry->name == NULL || entry->name[0] == '\0' || isdigit((unsigned char)entry->name[0]))
         return reject(why,
                       "the key %s gives no name for a variable; after the prefix, it must be ASCII "
@@ -126,6 +171,11 @@ static bool add_entry(struct environment *out, size_t prefix_size, const struct 
                       "the value of %s has a NUL byte, which no variable can hold; if it is "
                       "UTF-16, save it as UTF-8",
                       entry->key);
+    if (is_ambient(entry->name) && is_overridden(entry))
+        return reject(why,
+                      "the key %s would set %.*s, which has another value here, as logins and "
+                      "containers set it; rename the key, or put this before holdfast: env -u %.*s",
+                      entry->key, SHOWN_BYTES_MAX, entry->name, SHOWN_BYTES_MAX, entry->name);
     size_t bytes = strlen(entry->name) + strlen(entry->value) + sizeof "=";
     out->bytes += bytes;
     if (bytes > VARIABLE_BYTES_MAX || out->bytes > ALL_BYTES_MAX)
@@ -154,7 +204,7 @@ static bool read_entries(const struct session *session, struct holdfast_bytes pr
             return false;
         }
         for (size_t i = 0; ok && i < page->n_kvs; i++)
-            ok = add_entry(out, prefix.size, &page->kvs[i], why);
+            ok = add_entry(out, prefix.size, session->flags.keep_case, &page->kvs[i], why);
     }
     holdfast_result_free(page);
     if (ok && out->n_entries == 0) {
@@ -188,10 +238,9 @@ static void choose_unset(struct environment *out)
 {
     out->variables = memory_new_array(out->n_entries + 1, sizeof *out->variables);
     for (struct entry *entry = out->entries; entry < out->entries + out->n_entries; entry++) {
-        const char *present = getenv(entry->name);
-        if (present == NULL)
+        if (getenv(entry->name) == NULL)
             out->variables[out->n++] = (struct subprocess_variable){ entry->name, entry->value };
-        else if (strcmp(present, entry->value) != 0)
+        else if (is_overridden(entry))
             print_failure("%s is set already, so the key %s is ignored", entry->name, entry->key);
     }
 }

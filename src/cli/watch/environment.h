@@ -23,7 +23,8 @@ struct environment {
 /* Reads the keys of one revision into *out.  Returns false if that fails.  Then *failure is the
  * failed call, which the caller frees; or it is NULL, and `why` says why the keys are unfit.
  *
- * A variable that this process has is left out, with a message. */
+ * A variable that this process has is left out, with a message if its value differs.  But if
+ * logins set that variable, the difference makes the keys unfit. */
 bool environment_read(const struct session *session, struct holdfast_bytes prefix,
                       struct environment *out, struct holdfast_result **failure,
                       struct error_text *why);
