@@ -20,7 +20,6 @@
 #include <cli/watch/trigger.h>
 #include <holdfast/client.h>
 
-#include <ctype.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -191,11 +190,11 @@ int client_exec(struct session *session, int argc, char **argv)
         return usage_error("--quiet needs --restart");
     if (!client_key(flags, argv[0], &prefix))
         return COMMAND_USAGE;
-    /* "app" means "app/", and not "apple/" too.  Any other last character is a separator. */
-    char *folder = memory_new(prefix.size + 1);
+    /* "app" means "app/", and not "apple/" too. */
+    char *folder = memory_new(prefix.size + sizeof "/");
     memcpy(folder, prefix.data, prefix.size);
     folder[prefix.size] = '/';
-    bool lacks_separator = isalnum((unsigned char)folder[prefix.size - 1]) != 0;
+    bool lacks_separator = strspn(&folder[prefix.size - 1], "/:._-") == 0;
     struct reading reading = { .session = session,
                                .prefix = holdfast_bytes(folder, prefix.size + lacks_separator) };
     drop_credentials();
