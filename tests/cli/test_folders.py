@@ -278,7 +278,7 @@ class Pull(Folders):
         paths = self.target, self.target / "sub", self.target / "sub/a"
         self.pull(umask=0)
         self.assertEqual([mode_of(path) for path in paths], [0o700, 0o700, 0o600])
-        self.assertIn("permissions: 600, then 640", self.pull("--permissions=640", "--dry-run").stdout)
+        self.assertIn("permissions: 600, then 640", self.pull("--permissions=640", "--dry-run", "--diff").stdout)
         self.pull("--permissions=640")
         self.assertEqual([mode_of(path) for path in paths], [0o700, 0o700, 0o640])
         self.pull("--check")
@@ -467,12 +467,12 @@ class Both(Folders):
             for flags in [], ["--dry-run"]:
                 self.refused(command, "no name in common .* add --yes", "--delete", *flags)
         for command, path in (self.push, self.prefix + "prod/a"), (self.pull, self.target / "README"):
-            preview = command("--delete", "--dry-run", status=2)
+            preview = command("--delete", "--dry-run", "--diff", status=2)
             self.assertIn(f"delete\t{path}\n", preview.stdout)
             self.assertNotIn("secret", preview.stdout + preview.stderr)
         for command in self.push, self.pull:
-            self.assertNotIn("secret", command("--delete", "--dry-run", "--yes").stdout)
-        self.assertNotIn("secret", self.pull("--dry-run").stdout)
+            self.assertNotIn("secret", command("--delete", "--dry-run", "--diff", "--yes").stdout)
+        self.assertNotIn("secret", self.pull("--dry-run", "--diff").stdout)
         self.push("--delete", "--yes")
         self.pull("--delete", "--yes")
         self.assertEqual((self.keys(), files_of(self.target)), ({"a": b"2"}, {"a": b"2"}))
@@ -487,17 +487,17 @@ class Both(Folders):
         fill(self.source, {"changed": lines.replace(b"19", b"\x1b[2J"), "add\x1bed": b"y", "binary": b"\0\0"})
         revision, keys = self.revision(), self.prefix
         self.assertEqual(
-            self.command("push", "source", keys, "--delete", "--dry-run", cwd=self.home).stdout,
+            self.command("push", "source", keys, "--delete", "--dry-run", "--diff", cwd=self.home).stdout,
             '--- /dev/null\n+++ "source/add\\x1bed"\n@@ -0,0 +1,1 @@\n+y\n\\ No newline at end of file\n'
             f"--- {keys}binary\n+++ source/binary\nbinary: 1 B, then 2 B\n"
             f"--- {keys}changed\n+++ source/changed\n@@ -17,4 +17,4 @@\n 16\n 17\n 18\n-19\n+\\x1b[2J\n"
             f"--- {keys}deleted\n+++ /dev/null\n"
             f"would write 3, delete 1, revision {revision}\n",
         )
-        without_diff = self.push("--dry-run", env={**os.environ, "PATH": str(self.home)})
+        without_diff = self.push("--dry-run", "--diff", env={**os.environ, "PATH": str(self.home)})
         self.assertIn("@@ -1,20 +1,20 @@\n-0\n", without_diff.stdout)
         self.assertIn(f"change\t{keys}changed\nwould", self.push("--check", status=1).stdout)
-        self.assertIn("+19\n", self.command("pull", keys, self.source, "--dry-run", "--check", status=1).stdout)
+        self.assertIn("+19\n", self.command("pull", keys, self.source, "--diff", "--check", status=1).stdout)
         self.pull("--dry-run")
         self.assertEqual((self.revision(), self.target.exists()), (revision, False))
         self.push()
@@ -535,7 +535,9 @@ class Both(Folders):
             }
             shutil.rmtree(self.source)
             fill(self.source, files)
-            self.assertNotRegex(self.push("--delete", "--yes", "--dry-run").stdout, r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+            for flags in [], ["--diff"]:
+                preview = self.push("--delete", "--yes", "--dry-run", *flags)
+                self.assertNotRegex(preview.stdout, r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
             self.push("--delete", "--yes")
             self.pull("--delete", "--yes")
             self.assertEqual(self.keys(), files)

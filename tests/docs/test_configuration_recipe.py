@@ -139,12 +139,20 @@ class Programs(Checkout):
     def test_every_block_of_the_page_is_used(self) -> None:
         self.assertEqual(PAGE.unused(), [])
 
-    def test_a_branch_shows_the_diff_and_main_pushes_it(self) -> None:
+    def test_a_branch_names_the_changes_and_main_pushes_them(self) -> None:
         self.commit(greeting="hello", max_body="1m")
-        self.assertIn("-hello\n+good morning", self.commit("draft", greeting="good morning"))
+        self.assertIn("change\tapp/web/greeting", self.commit("draft", greeting="good morning"))
         self.assertEqual(self.keys(), {"app/web/greeting": b"hello\n", "app/web/max_body": b"1m\n"})
         assert_shows(DEPLOY_SHOWS, self.commit())
         self.assertEqual(self.keys(), {"app/web/greeting": b"good morning\n", "app/web/max_body": b"1m\n"})
+
+    def test_the_job_prints_no_value_even_on_a_terminal(self) -> None:
+        self.db.put("app/web/password", "hunter2")
+        self.save("config/web/password", "CHANGEME\n")
+        on_terminal = "import pty; pty.spawn(['sh', 'deploy.sh', 'main'])"
+        output = self.paste(f'{sys.executable} -c "{on_terminal}"')
+        self.assertIn("wrote 1", output)
+        self.assertNotRegex(output, "hunter2|CHANGEME")
 
     def test_exec_restarts_a_program_with_the_new_settings(self) -> None:
         self.save_program("server", 'echo "<$GREETING>"; exec sleep 3600')
