@@ -5,9 +5,10 @@ import os
 import shutil
 from collections.abc import Callable, Mapping
 
+from test_folders import Folders, fill, proxy
+
 from support.cluster import main, wait_for
 from support.commands import run, run_on_terminal
-from test_folders import Folders, fill, proxy
 
 LARGE = 900_000  # Two values of this size do not fit into one request.
 
@@ -139,7 +140,9 @@ class Output(Folders):
                 self.assertEqual("stored\n" in screen, flag == "--dry-run", screen)
             self.assertIn("needs --dry-run", self.command(*words, "--diff", status=2).stderr)
             self.command(*words, "--dry-run", "--diff", "--output=json", status=2)
-        self.assertEqual((self.keys(), (self.source / "password").read_bytes()), ({"password": b"stored\n"}, b"saved\n"))
+        self.assertEqual(
+            (self.keys(), (self.source / "password").read_bytes()), ({"password": b"stored\n"}, b"saved\n")
+        )
 
 
 if __name__ == "__main__":

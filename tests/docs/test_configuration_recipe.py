@@ -306,8 +306,10 @@ class Nginx(Checkout):
         self.db.batch([op.delete("app/web/greeting"), op.put("app/web/max_body", "1m")])
         self.watch.prints(".*GREETING: parameter .*not set.*")
         self.assertEqual((file.read_bytes(), self.served()), (good, "hello from 127.0.0.1"))
+        file.chmod(0o640)
         self.commit(greeting="repaired", max_body="1m")
         self.wait_served("repaired")
+        self.assertEqual(file.stat().st_mode & 0o777, 0o640)
         self.assertNotIn("bad", self.reloads())
 
 
