@@ -46,32 +46,14 @@ static const char *const code_loading_names[] = {
 
 /* A login, a container or a service manager sets these by itself.  So a value that is present is
  * not the user's choice to override a key, as it is for any other variable. */
-static const char *const ambient_names[] = { "USER",
-                                             "USERNAME",
-                                             "LOGNAME",
-                                             "HOSTNAME",
-                                             "MAIL",
-                                             "LANG",
-                                             "LANGUAGE",
-                                             "LC_*",
-                                             "TZ",
-                                             "TERM",
-                                             "COLORTERM",
-                                             "DISPLAY",
-                                             "PWD",
-                                             "OLDPWD",
-                                             "SHLVL",
-                                             "TMPDIR",
-                                             "SSH_AUTH_SOCK",
-                                             "SSH_CLIENT",
-                                             "SSH_CONNECTION",
-                                             "SSH_TTY",
-                                             "SUDO_*",
-                                             "XDG_*",
-                                             "INVOCATION_ID",
-                                             "container",
-                                             "KUBERNETES_PORT*",
-                                             "KUBERNETES_SERVICE_*" };
+static const char *const ambient_names[] = {
+    /* logins and shells */
+    "USER", "USERNAME", "LOGNAME", "MAIL", "LANG", "LANGUAGE", "LC_*", "TZ", "TERM", "COLORTERM",
+    "DISPLAY", "PWD", "OLDPWD", "SHLVL", "TMPDIR", "SSH_AUTH_SOCK", "SSH_CLIENT", "SSH_CONNECTION",
+    "SSH_TTY", "SUDO_*", "XDG_*",
+    /* containers and systemd */
+    "HOSTNAME", "container", "KUBERNETES_PORT*", "KUBERNETES_SERVICE_*", "INVOCATION_ID"
+};
 
 struct entry {
     char *key; /* Quoted and shortened, for messages. */
