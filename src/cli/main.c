@@ -13,6 +13,7 @@
 #include <cli/commands.h>
 #include <cli/demo/demo.h>
 #include <cli/session/client_flags.h>
+#include <cli/session/interrupt.h>
 #include <cli/session/session.h>
 #include <cli/session/split_words.h>
 #include <holdfast/client.h>
@@ -289,6 +290,7 @@ static void reset_inherited_state(void)
 int main(int argc, char **argv)
 {
     reset_inherited_state();
+    interrupt_init();
     terminal_guard();
     /* The usual buffer of 4 KiB would cost a long list thousands of system calls. */
     static char buffer[64 * 1024];

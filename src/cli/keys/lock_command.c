@@ -176,13 +176,24 @@ static uint64_t expiry_ms(const struct lock *lock)
     return now_ms + holdfast_lease_left_ms(lock->lease);
 }
 
+static sigset_t awaited_signals(void)
+{
+    static const int others[] = { SIGCHLD, SIGUSR1, SIGUSR2, SIGTSTP, SIGTTIN, SIGTTOU };
+    sigset_t set;
+    sigemptyset(&set);
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
+        sigaddset(&set, others[i]);
+    interrupt_add_signals(&set);
+    return set;
+}
+
 /* Waits briefly, and returns true if a signal asks us to end.  Ctrl-Z is ignored, because we cannot
  * stop whatever relies on the lock. */
 static bool await_signal(const struct lock *lock)
 {
     const struct timespec timeout = { 0, CHECK_MS * 1000000L };
     int signal = sigtimedwait(&lock->signals, NULL, &timeout);
-    return signal > 0 && signal != SIGCHLD && !subprocess_is_stop_signal(signal);
+    return signal > 0 && signal != SIGCHLD && !interrupt_is_stop_signal(signal);
 }
 
 /* Holds the lock until it is lost or a signal arrives. */
@@ -224,6 +235,10 @@ static void on_alarm(int number)
 {
     const struct timeval tick = { .tv_usec = PRINT_TIMEOUT_US };
     sigaction(SIGALRM, &(struct sigaction){ .sa_handler = on_alarm }, NULL);
+    sigset_t alarm;
+    sigemptyset(&alarm);
+    sigaddset(&alarm, SIGALRM);
+    pthread_sigmask(SIG_UNBLOCK, &alarm, NULL);
     setitimer(ITIMER_REAL, &(struct itimerval){ tick, tick }, NULL);
     fprintf(stderr, "holdfast: the lock is lost: %s\n",
             lock->revoked ? "its lease has ended, or its key was deleted or replaced"
@@ -287,7 +302,7 @@ static int hold(struct session *session, int argc, char **argv)
 {
     uint64_t ttl_ms = session->flags.lock_ttl_ms;
     struct lock lock = { .ttl_ms = ttl_ms != 0 ? ttl_ms : DEFAULT_TTL_MS };
-    subprocess_signals(&lock.signals);
+    lock.signals = awaited_signals();
     int status = acquire(&lock, session, argv[0]);
     if (status != COMMAND_OK)
         return status;

@@ -14,10 +14,35 @@ static struct sigaction before[SIGNALS];
 static _Atomic uint64_t first_signal_ms;
 static volatile sig_atomic_t cancelled_by;
 
-static bool interrupts(int number)
+static bool is_ignored(int number)
 {
     struct sigaction now;
-    return number != SIGHUP || sigaction(number, NULL, &now) != 0 || now.sa_handler != SIG_IGN;
+    return sigaction(number, NULL, &now) == 0 && now.sa_handler == SIG_IGN;
+}
+
+static bool interrupts(int number)
+{
+    return number != SIGHUP || !is_ignored(number);
+}
+
+bool interrupt_is_heeded(int number)
+{
+    for (int i = 0; i < SIGNALS; i++)
+        if (numbers[i] == number)
+            return !is_ignored(number);
+    return false;
+}
+
+bool interrupt_is_stop_signal(int number)
+{
+    return number == SIGTSTP || number == SIGTTIN || number == SIGTTOU;
+}
+
+void interrupt_init(void)
+{
+    for (int i = 0; i < SIGNALS; i++)
+        if (getpid() == 1 && !is_ignored(numbers[i]))
+            signal(numbers[i], interrupt_exit);
 }
 
 void interrupt_add_signals(sigset_t *set)

@@ -10,6 +10,15 @@
 /* Adds the four signals to `set`, but leaves out SIGHUP if it is being ignored. */
 void interrupt_add_signals(sigset_t *set);
 
+/* Returns true if `number` is one of the four, and is not being ignored. */
+bool interrupt_is_heeded(int number);
+/* Returns true for SIGTSTP, SIGTTIN and SIGTTOU. */
+bool interrupt_is_stop_signal(int number);
+
+/* The kernel applies no default action to process 1 of a container.  This function makes the four
+ * signals end that process like any other.  Call it once, at the start. */
+void interrupt_init(void);
+
 /* interrupt_catch installs `handler` for the four signals, and interrupt_restore puts the previous
  * handlers back.  The calls must not nest. */
 void interrupt_catch(void (*handler)(int number));

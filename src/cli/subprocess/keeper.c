@@ -32,13 +32,14 @@ static void reap_children(struct keeper_state *state, pid_t parent)
 {
     for (;;) {
         int how;
-        pid_t pid = waitpid(-1, &how, WNOHANG);
+        pid_t pid = waitpid(-1, &how, WNOHANG | WUNTRACED | WCONTINUED);
         if (pid <= 0)
             return;
         if (pid != state->command || state->ended)
             continue;
         state->how = how;
-        state->ended = true;
+        state->stopped = WIFSTOPPED(how);
+        state->ended = WIFEXITED(how) || WIFSIGNALED(how);
         if (getppid() == parent)
             kill(parent, SIGCHLD);
     }
@@ -56,6 +57,18 @@ static void kill_descendants(struct keeper_state *state, const struct process_tr
     }
 }
 
+/* A sender that has already exited, such as kill(1) in a script, can no longer be traced.  It
+ * counts too, because a lost signal is worse than a repeated one. */
+static bool is_from_job(const struct keeper_state *state, const struct process_tree *tree,
+                        const siginfo_t *info)
+{
+    pid_t sender = info->si_pid;
+    if (info->si_code > SI_USER || sender <= 0)
+        return false;
+    return sender == state->command || process_tree_has(tree, sender) ||
+           (kill(sender, 0) != 0 && errno == ESRCH);
+}
+
 [[noreturn]] static void keep(struct keeper_state *state, pid_t parent)
 {
     const struct process_tree tree = { .root = getpid() };
@@ -71,9 +84,8 @@ static void kill_descendants(struct keeper_state *state, const struct process_tr
         uint64_t wait_ms = left_ms == 0 ? CHECK_MS : min_u64(left_ms, CHECK_MS);
         siginfo_t info;
         int signal = sigtimedwait(&all, &info, &(struct timespec){ 0, (long)wait_ms * 1000000 });
-        bool is_from_process = signal > 0 && info.si_code <= SI_USER;
-        if (is_from_process && getppid() == parent)
-            sigqueue(parent, signal, (union sigval){ .sival_int = info.si_pid });
+        if (signal > 0 && is_from_job(state, &tree, &info) && getppid() == parent)
+            kill(parent, signal);
     }
     kill_descendants(state, &tree, parent);
     _exit(0);

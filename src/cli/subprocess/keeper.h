@@ -7,12 +7,11 @@
  * the keeper adopts the command's orphans, and kills all its descendants as soon as its parent dies
  * or a deadline passes.
  *
- * The command stays in our process group, so the terminal and job control treat it as our child.
- * The keeper moves to a session of its own.  There it survives a SIGKILL for the whole group, as
+ * The keeper moves to a session of its own.  There it survives a SIGKILL for our whole group, as
  * timeout(1) sends it, and does not count when the kernel decides whether our group is orphaned.
  *
- * Whoever signals the command's parent, as with `kill $PPID`, means us.  So the keeper forwards
- * signals to us with sigqueue, whose value is the sender's pid. */
+ * A command that signals its parent, as with `kill $PPID`, means us, so the keeper passes that
+ * signal on.  It ignores other senders: those that signal all our processes reach us directly. */
 #ifndef CLI_SUBPROCESS_KEEPER_H
 #define CLI_SUBPROCESS_KEEPER_H
 
@@ -25,6 +24,7 @@ struct keeper_state {
     _Atomic uint64_t deadline_ms; /* By clock_boot_ms.  The parent writes only this member. */
     _Atomic pid_t command;
     atomic_bool overdue; /* The deadline has passed. */
+    atomic_bool stopped; /* The command is suspended.  The parent gets SIGCHLD at each change. */
     /* Once `ended` is true, `how` has the command's status from waitpid, and the parent gets
      * SIGCHLD. */
     atomic_bool ended;

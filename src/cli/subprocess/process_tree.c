@@ -17,7 +17,7 @@ static pid_t parent_of(pid_t pid)
     return (pid_t)process_stat(pid, PROCESS_PARENT);
 }
 
-static bool is_member(const struct process_tree *tree, pid_t pid)
+bool process_tree_has(const struct process_tree *tree, pid_t pid)
 {
     pid_t child = 0;
     for (int depth = 0; pid > 0 && depth < DEPTH_MAX; depth++) {
@@ -55,7 +55,7 @@ static size_t find_members(const struct process_tree *tree, pid_t *found, size_t
         if (entry == NULL)
             break;
         pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
-        if (is_member(tree, pid))
+        if (process_tree_has(tree, pid))
             found[n++] = pid;
     }
     closedir(all);
@@ -78,7 +78,7 @@ static bool has_received(pid_t pid, const struct sent_signal *sent)
         return false;
     uint64_t start_ms =
         process_stat(pid, PROCESS_START_TICKS) * 1000 / (uint64_t)sysconf(_SC_CLK_TCK);
-    bool is_addressed = sent->group == 0 || (pid_t)process_stat(pid, PROCESS_GROUP) == sent->group;
+    bool is_addressed = (pid_t)process_stat(pid, PROCESS_GROUP) == sent->group;
     /* A script's background commands ignore SIGINT and SIGQUIT. */
     bool ignores = (process_stat(pid, PROCESS_IGNORED_SIGNALS) >> (sent->number - 1) & 1) != 0;
     return start_ms <= sent->at_ms && is_addressed && !ignores;

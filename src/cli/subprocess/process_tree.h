@@ -1,8 +1,8 @@
 /* process_tree.h - finds and signals all descendants of a process.
  *
  * They are found by following the parent pids in /proc.  Signalling a process group would not do: a
- * shell puts its jobs into other groups, and a new foreground group would take the terminal away
- * from the other commands of a pipeline.  Without /proc, a tree appears to be empty. */
+ * shell puts its jobs into other groups, and on a terminal the command shares its group with the
+ * rest of a pipeline.  Without /proc, a tree appears to be empty. */
 #ifndef CLI_SUBPROCESS_PROCESS_TREE_H
 #define CLI_SUBPROCESS_PROCESS_TREE_H
 
@@ -20,15 +20,16 @@ struct process_tree {
     size_t n_spared;
 };
 
-/* A signal that was sent to the processes of a tree. */
+/* A signal that was sent to a process group. */
 struct sent_signal {
-    int number;     /* 0 if none was sent. */
-    pid_t group;    /* If not 0, it was sent only to this process group. */
+    int number; /* 0 if none was sent. */
+    pid_t group;
     uint64_t at_ms; /* By clock_boot_ms. */
 };
 
 /* Begins a tree of the descendants that this process will get from now on. */
 void process_tree_init(struct process_tree *tree);
+bool process_tree_has(const struct process_tree *tree, pid_t pid);
 
 /* Sends `signal` to the process `first`, unless that is 0, and then to the rest of the tree.
  * Of the rest, it skips those that have received `unless`, which may be NULL.  Returns the number

@@ -1,4 +1,11 @@
-/* subprocess.c - our side of a running command: signals, job control and the exit status. */
+/* subprocess.c - our side of a running command: signals, job control and the exit status.
+ *
+ * The command has a process group of its own, as under tini, and we pass on every signal that we
+ * get.  So a signal arrives once, whether it was sent to us or to our group.
+ *
+ * On a terminal the command stays in our group instead.  Only one group can be in the foreground,
+ * and the rest of a pipeline needs the keyboard too, as a calling script needs Ctrl-C.  While the
+ * command is in that group, we do not repeat what the terminal has sent to the whole group. */
 #include <cli/subprocess/subprocess.h>
 
 #include <base/arithmetic.h>
@@ -7,8 +14,10 @@
 #include <base/panic.h>
 #include <cli/session/interrupt.h>
 #include <cli/subprocess/keeper.h>
+#include <cli/subprocess/process_stat.h>
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -21,21 +30,18 @@ enum {
     POLL_MS = 10, /* How often to check whether the command's remaining processes have exited. */
     /* Limits the wait for a descendant that is stuck in the kernel.  Its SIGKILL stays pending. */
     KILL_WAIT_MS = 1000,
-    COPY_WITHIN_MS = 5000, /* See is_copy. */
 };
 
-void subprocess_signals(sigset_t *set)
+/* SIGCHLD, and the signals that we pass on: all but those that report our own faults. */
+static sigset_t awaited_signals(void)
 {
-    static const int awaited[] = { SIGCHLD, SIGUSR1, SIGUSR2, SIGTSTP, SIGTTIN, SIGTTOU };
-    sigemptyset(set);
-    for (size_t i = 0; i < sizeof awaited / sizeof awaited[0]; i++)
-        sigaddset(set, awaited[i]);
-    interrupt_add_signals(set);
-}
-
-bool subprocess_is_stop_signal(int signal)
-{
-    return signal == SIGTSTP || signal == SIGTTIN || signal == SIGTTOU;
+    static const int ours[] = { SIGABRT, SIGBUS, SIGFPE,  SIGILL, SIGPIPE,
+                                SIGSEGV, SIGSYS, SIGTRAP, SIGXFSZ };
+    sigset_t set;
+    sigfillset(&set);
+    for (size_t i = 0; i < sizeof ours / sizeof ours[0]; i++)
+        sigdelset(&set, ours[i]);
+    return set;
 }
 
 /* ---- starting */
@@ -50,7 +56,8 @@ void subprocess_become(char **argv, const struct subprocess_variable *variables)
     for (const struct subprocess_variable *v = variables; v->name != NULL; v++)
         setenv(v->name, v->value, 1);
     execvp(argv[0], argv);
-    _exit(command_fail(SUBPROCESS_CANNOT_RUN, "cannot run %s: %s", argv[0], strerror(errno)));
+    int status = errno == ENOENT ? SUBPROCESS_NOT_FOUND : SUBPROCESS_CANNOT_RUN;
+    _exit(command_fail(status, "cannot run %s: %s", argv[0], strerror(errno)));
 }
 
 struct invocation {
@@ -58,15 +65,27 @@ struct invocation {
     const struct subprocess_variable *variables;
 };
 
+static bool has_terminal(void)
+{
+    int fd = open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd >= 0)
+        close(fd);
+    return fd >= 0 || tcgetpgrp(STDIN_FILENO) >= 0; /* A chroot may lack /dev/tty. */
+}
+
 [[noreturn]] static void execute(const void *arg)
 {
     const struct invocation *invocation = arg;
+    if (!has_terminal())
+        setpgid(0, 0);
     subprocess_become(invocation->argv, invocation->variables);
 }
 
 bool subprocess_start(struct subprocess *command, char **argv,
                       const struct subprocess_variable *variables, uint64_t deadline_ms)
 {
+    const sigset_t signals = awaited_signals();
+    pthread_sigmask(SIG_BLOCK, &signals, NULL);
     *command = (struct subprocess){ 0 };
     command->shared = mmap(NULL, sizeof *command->shared, PROT_READ | PROT_WRITE,
                            MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -84,6 +103,7 @@ bool subprocess_start(struct subprocess *command, char **argv,
         return print_failure("cannot start a process: %s", strerror(error));
     }
     command->tree.root = command->keeper;
+    sigpending(&command->early);
     return true;
 }
 
@@ -134,48 +154,78 @@ static void update(struct subprocess *command)
     command->overdue = command->shared->overdue;
 }
 
-/* A sender such as pkill or a service manager may signal both us and the keeper.  Returns true for
- * the later of the two arrivals. */
-static bool is_copy(struct subprocess *command, const siginfo_t *info)
+/* A terminal sends these signals to its foreground group, but a hang-up first to the session's
+ * leader alone.  The group gets it when the leader exits. */
+static bool is_from_terminal_to_group(const siginfo_t *info)
 {
-    struct arrival *last = &command->arrivals[info->si_signo];
-    uint64_t now_ms = clock_boot_ms();
-    bool via_keeper = info->si_code == SI_QUEUE && info->si_pid == command->keeper;
-    pid_t sender = via_keeper ? info->si_value.sival_int : info->si_pid;
-    bool copy =
-        now_ms < last->copy_until_ms && sender == last->sender && via_keeper != last->via_keeper;
-    *last = (struct arrival){ sender, via_keeper, copy ? 0 : now_ms + COPY_WITHIN_MS };
-    return copy;
+    int signal = info->si_signo;
+    if (info->si_code != SI_KERNEL)
+        return false;
+    if (signal == SIGHUP || signal == SIGCONT)
+        return getsid(0) != getpid();
+    return signal == SIGINT || signal == SIGQUIT || signal == SIGWINCH ||
+           interrupt_is_stop_signal(signal);
 }
 
-/* Waits for one signal, and passes it on unless it is a stop signal.  Returns the signal, or -1. */
-static int pass_signal(struct subprocess *command, uint64_t timeout_ms)
+/* Returns true if the signal has reached the command's whole group.
+ *
+ * Any SIGINT stands for Ctrl-C: a shell that gets it alone goes on waiting for its child. */
+static bool forward(struct subprocess *command, const siginfo_t *info, pid_t group)
 {
-    const struct timespec timeout = { (time_t)(timeout_ms / 1000),
-                                      (long)(timeout_ms % 1000) * 1000000 };
-    sigset_t signals;
-    siginfo_t info;
-    subprocess_signals(&signals);
-    int signal = sigtimedwait(&signals, &info, &timeout);
-    if (signal > 0 && is_copy(command, &info))
-        signal = -1;
-    update(command);
-    if (signal <= 0 || signal == SIGCHLD || subprocess_is_stop_signal(signal))
-        return signal;
-    bool ends = signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
-    command->interrupted |= ends;
-    command->hung_up |= signal == SIGHUP;
-    /* The terminal sent this signal to the whole process group, so the command already has it. */
-    bool from_terminal = info.si_code == SI_KERNEL;
+    int signal = info->si_signo;
     pid_t pid = running_pid(command);
-    if (!from_terminal && ends)
-        signal_all(command, signal);
-    else if (!from_terminal && pid != 0)
+    bool is_for_group = is_from_terminal_to_group(info) && !sigismember(&command->early, signal);
+    sigdelset(&command->early, signal);
+    if (group == getpgrp() && is_for_group)
+        return true;
+    if (group != getpgrp() && (is_for_group || signal == SIGINT))
+        return group > 1 && kill(-group, signal) == 0;
+    if (pid != 0)
         kill(pid, signal);
-    if (ends)
-        command->interruption =
-            (struct sent_signal){ signal, from_terminal ? getpgrp() : 0, clock_boot_ms() };
-    return signal;
+    return false;
+}
+
+static bool has_default_action(pid_t pid, int signal)
+{
+    uint64_t others =
+        process_stat(pid, PROCESS_CAUGHT_SIGNALS) | process_stat(pid, PROCESS_IGNORED_SIGNALS);
+    return (others >> (signal - 1) & 1) == 0;
+}
+
+static void pass_signal(struct subprocess *command, const siginfo_t *info)
+{
+    int signal = info->si_signo;
+    pid_t pid = running_pid(command), group = pid != 0 ? getpgid(pid) : getpgrp();
+    uint64_t now_ms = clock_boot_ms();
+    if (interrupt_is_stop_signal(signal)) {
+        command->stop_signal = signal;
+        command->stops_by_default = has_default_action(pid, signal);
+    } else if (signal == SIGCONT) {
+        command->stop_signal = 0;
+    }
+    bool has_reached_group = forward(command, info, group);
+    if (!interrupt_is_heeded(signal))
+        return;
+    command->interruption = signal;
+    command->interrupted = true;
+    command->is_asked_to_exit |= signal == SIGTERM || signal == SIGINT;
+    if (has_reached_group)
+        command->group_interruption = (struct sent_signal){ signal, group, now_ms };
+}
+
+/* Waits for a signal, and then passes on all that are pending.  Their number is bounded, so that a
+ * flood cannot keep the caller from its lock. */
+static void pass_signals(struct subprocess *command, uint64_t timeout_ms)
+{
+    struct timespec timeout = { (time_t)(timeout_ms / 1000), (long)(timeout_ms % 1000) * 1000000 };
+    const sigset_t signals = awaited_signals();
+    siginfo_t info;
+    for (int i = 0; i < NSIG && sigtimedwait(&signals, &info, &timeout) > 0; i++) {
+        if (info.si_signo != SIGCHLD)
+            pass_signal(command, &info);
+        timeout = (struct timespec){ 0 };
+    }
+    update(command);
 }
 
 static void suspend(const struct subprocess *command, int signal)
@@ -194,14 +244,22 @@ static void suspend(const struct subprocess *command, int signal)
     /* Unblocking delivers the pending signal, so the process stops here until SIGCONT. */
     sigprocmask(SIG_UNBLOCK, &only, NULL);
     sigprocmask(SIG_BLOCK, &only, NULL);
+    /* The caller decides whether the command continues, so do not pass on that SIGCONT. */
+    sigemptyset(&only);
+    sigaddset(&only, SIGCONT);
+    sigtimedwait(&only, NULL, &(struct timespec){ 0 });
 }
 
 bool subprocess_wait(struct subprocess *command, uint64_t timeout_ms)
 {
-    int signal = pass_signal(command, timeout_ms);
-    if (!subprocess_is_stop_signal(signal))
+    pass_signals(command, timeout_ms);
+    /* A command with a handler may first restore the terminal, or not stop at all.  We do not wait
+     * for one without: outside our group, its group is orphaned, so the kernel drops the signal. */
+    bool stops = command->stops_by_default || command->shared->stopped;
+    if (command->stop_signal == 0 || !stops || command->ended)
         return false;
-    suspend(command, signal);
+    suspend(command, command->stop_signal);
+    command->stop_signal = 0;
     update(command);
     return true;
 }
@@ -217,8 +275,8 @@ void subprocess_stop(struct subprocess *command, uint64_t kill_ms)
 {
     command->shared->deadline_ms = kill_ms;
     if (command->ended) {
-        pass_signal(command, 0); /* We may have seen the end before the Ctrl-C that caused it. */
-        process_tree_signal(&command->tree, SIGTERM, 0, &command->interruption);
+        pass_signals(command, 0); /* We may have seen the end before the Ctrl-C that caused it. */
+        process_tree_signal(&command->tree, SIGTERM, 0, &command->group_interruption);
     } else {
         signal_all(command, SIGTERM);
     }
@@ -230,7 +288,7 @@ void subprocess_stop(struct subprocess *command, uint64_t kill_ms)
             (is_late || command->ended) && signal_all(command, is_late ? SIGKILL : 0) == 0;
         if (command->ended && (is_empty || now_ms > kill_ms + KILL_WAIT_MS))
             return;
-        pass_signal(command, POLL_MS);
+        pass_signals(command, POLL_MS);
     }
 }
 

@@ -62,7 +62,7 @@ static void pass_signals(struct subprocess *command, uint64_t timeout_ms)
 
 static bool is_wanted(const struct subprocess *command)
 {
-    return !command->ended && command->interruption.number == 0;
+    return !command->ended && !command->is_asked_to_exit;
 }
 
 [[noreturn]] static void exit_with(struct subprocess *command)
@@ -142,7 +142,7 @@ static void run_until_change(struct trigger *trigger, struct reading *reading, c
         print_failure("the keys have changed; restarting %s", SHELL_WORD(argv[0]));
     subprocess_stop(&command, clock_boot_ms() + KILL_GRACE_MS);
     pass_signals(&command, 0); /* A request to exit may have come just before the end. */
-    if (command.interruption.number != 0)
+    if (command.is_asked_to_exit)
         exit_with(&command);
     subprocess_fini(&command);
     environment_fini(&current);
@@ -160,7 +160,6 @@ static void run_until_change(struct trigger *trigger, struct reading *reading, c
     int status = read_or_fail(reading);
     if (status != COMMAND_OK)
         trigger_exit(status);
-    trigger_hold_signals();
     for (;;)
         run_until_change(&trigger, reading, argv);
 }

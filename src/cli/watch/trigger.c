@@ -5,7 +5,6 @@
 #include <base/config/command_line.h>
 #include <base/os/clock.h>
 #include <base/os/thread.h>
-#include <cli/session/interrupt.h>
 #include <cli/session/output.h>
 #include <cli/subprocess/subprocess.h>
 #include <tools/connect.h>
@@ -118,7 +117,6 @@ void trigger_await(struct trigger *trigger)
     sigset_t wakeup;
     sigemptyset(&wakeup);
     sigaddset(&wakeup, SIGCHLD);
-    interrupt_catch(interrupt_exit); /* Process 1 of a container has no default actions. */
     pthread_sigmask(SIG_SETMASK, &wakeup, NULL);
     while (!trigger_take(trigger)) {
         if (trigger_is_broken(trigger))
@@ -129,14 +127,6 @@ void trigger_await(struct trigger *trigger)
         while (waitpid(-1, NULL, WNOHANG) > 0) /* We adopt what a command leaves behind. */
             ;
     }
-}
-
-void trigger_hold_signals(void)
-{
-    sigset_t signals;
-    subprocess_signals(&signals);
-    pthread_sigmask(SIG_BLOCK, &signals, NULL);
-    interrupt_restore();
 }
 
 void trigger_succeeded(struct trigger *trigger)

@@ -5,7 +5,7 @@
  * restore, that counts as a change.  So the last run always begins after the last change.
  *
  * A thread watches the keys, and wakes the main thread with SIGCHLD, as subprocess_wait expects.
- * Other signals have their usual effect, except between trigger_hold_signals and the next
+ * Other signals have their usual effect, except between subprocess_start and the next
  * trigger_await. */
 #ifndef CLI_WATCH_TRIGGER_H
 #define CLI_WATCH_TRIGGER_H
@@ -41,9 +41,6 @@ uint64_t trigger_sleep_ms(struct trigger *trigger);
 bool trigger_take(struct trigger *trigger);
 /* Sleeps until trigger_take is true, while no command runs.  Exits if the watch fails. */
 void trigger_await(struct trigger *trigger);
-/* Blocks the signals that subprocess_wait receives.  Call it once after each trigger_await, before
- * a command starts. */
-void trigger_hold_signals(void);
 void trigger_succeeded(struct trigger *trigger);
 /* Makes another run due after a delay, which grows with each failure in a row, and returns it. */
 uint64_t trigger_failed(struct trigger *trigger);

@@ -65,11 +65,11 @@ static int run_once(char **argv)
     while (!command.ended)
         if (subprocess_wait(&command, CHECK_MS))
             subprocess_continue(&command);
-    if (command.interrupted || command.hung_up)
+    if (command.interrupted)
         subprocess_stop(&command, clock_boot_ms() + KILL_GRACE_MS);
     subprocess_fini(&command);
-    if (command.interruption.number != 0 || command.hung_up)
-        interrupt_exit(command.hung_up ? SIGHUP : command.interruption.number);
+    if (command.interruption != 0)
+        interrupt_exit(command.interruption);
     return command.status;
 }
 
@@ -80,9 +80,8 @@ void watch_runs(struct session *session, const struct holdfast_watch *watch, cha
     trigger_start(&trigger, session, watch, UNTIL_LASTING_ERROR);
     for (bool is_first = true;; is_first = false) {
         trigger_await(&trigger);
-        trigger_hold_signals();
         int status = run_once(argv);
-        if (status == SUBPROCESS_CANNOT_RUN && is_first)
+        if (is_first && (status == SUBPROCESS_CANNOT_RUN || status == SUBPROCESS_NOT_FOUND))
             trigger_exit(status);
         if (status == 0)
             trigger_succeeded(&trigger);

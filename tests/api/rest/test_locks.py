@@ -579,29 +579,8 @@ class Locks(SharedCluster):
         self.addCleanup(process.send_signal, signal.SIGHUP)
         return process, int(process.stdout.readline())
 
-    def test_a_signal_to_the_parent_arrives_once_whoever_sends_it(self):
-        process, keeper = self.start_reporter("once")
-
-        def expect(number):
-            self.assertTrue(select.select([process.stdout], [], [], HANG_S)[0], f"{number.name} is lost")
-            self.assertEqual(process.stdout.readline().strip(), number.name)
-
-        for _ in range(2):
-            subprocess.run(["sh", "-c", f"kill -USR1 {keeper}"], check=True)
-            expect(signal.SIGUSR1)
-        for first, second in (process.pid, keeper), (keeper, process.pid):
-            os.kill(first, signal.SIGUSR1)
-            expect(signal.SIGUSR1)
-            os.kill(second, signal.SIGUSR1)
-            os.kill(second, signal.SIGUSR2)  # a copy would arrive before this signal
-            expect(signal.SIGUSR2)
-            os.kill(second, signal.SIGUSR2)
-            expect(signal.SIGUSR2)
-            subprocess.run(["sh", "-c", f"kill -USR2 {second}"], check=True)  # the next round has another sender
-            expect(signal.SIGUSR2)
-
     def test_a_descendant_gets_one_signal_if_the_command_dies_first(self):
-        """The shell waits until its child has taken the signal, or else a second one could merge with it."""
+        """The shell waits until its child has taken a Ctrl-C, or else a second one could merge with it."""
         for number, on_terminal, start, expected in (
             (signal.SIGTERM, False, "", "SIGTERM"),
             (signal.SIGINT, False, "env --default-signal=INT", "SIGINT"),
@@ -615,7 +594,7 @@ class Locks(SharedCluster):
                 self.addCleanup(os.close, theirs)
                 script = f"trap 'read line; exit 1' INT TERM; {start} {REPORT} & wait"
                 with subprocess.Popen(
-                    ["setsid", "--ctty", *self.command("lock", "single", "--ttl=5m", "--", "sh", "-c", script)],
+                    ["setsid", *["--ctty"] * on_terminal, *self.command("lock", "single", "--ttl=5m", "--", "sh", "-c", script)],
                     stdin=theirs,
                     stdout=subprocess.PIPE,
                     text=True,
@@ -625,7 +604,7 @@ class Locks(SharedCluster):
                         os.write(ours, b"\x03")
                     else:
                         process.send_signal(number)
-                    received = process.stdout.readline() if expected == number.name else ""
+                    received = process.stdout.readline() if expected == "SIGINT" else ""
                     os.write(ours, b"\n")
                     self.assertEqual((received + process.stdout.read()).split(), [expected])
 
