@@ -594,7 +594,11 @@ class Locks(SharedCluster):
                 self.addCleanup(os.close, theirs)
                 script = f"trap 'read line; exit 1' INT TERM; {start} {REPORT} & wait"
                 with subprocess.Popen(
-                    ["setsid", *["--ctty"] * on_terminal, *self.command("lock", "single", "--ttl=5m", "--", "sh", "-c", script)],
+                    [
+                        "setsid",
+                        *["--ctty"] * on_terminal,
+                        *self.command("lock", "single", "--ttl=5m", "--", "sh", "-c", script),
+                    ],
                     stdin=theirs,
                     stdout=subprocess.PIPE,
                     text=True,
