@@ -53,8 +53,18 @@ class Terminal(Program):
         self.folder = folder
 
     def send_signal(self, sig):
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(self.pid, sig)
+        """Without a real terminal, the job of `holdfast lock` has a group of its own.  Nobody can pass on SIGSTOP."""
+        for group in {self.pid} | (self.groups() if sig in {signal.SIGSTOP, signal.SIGCONT} else set()):
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(group, sig)
+
+    def groups(self):
+        found = set()
+        for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
+            with contextlib.suppress(ProcessLookupError):
+                if os.getsid(pid) == self.pid:
+                    found.add(os.getpgid(pid))
+        return found
 
     def finish_work(self):
         """Ends the program's current piece of work.  Later pieces take no time."""
