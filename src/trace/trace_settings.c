@@ -228,6 +228,13 @@ bool trace_environment_has_collector(void)
     return exporter_variable("ENDPOINT").value != NULL;
 }
 
+/* OpenTelemetry's specification says to ignore a value that it does not know. */
+static bool names_other_exporter(const char *list)
+{
+    return list_has(list, "none") || list_has(list, "zipkin") || list_has(list, "console") ||
+           list_has(list, "logging") || list_has(list, "otlp/stdout");
+}
+
 /* Returns true if the environment names a collector that the node can use.  Logs why it cannot. */
 static bool may_use_endpoint(void)
 {
@@ -238,11 +245,14 @@ static bool may_use_endpoint(void)
     if (endpoint.value == NULL)
         return false;
     bool is_disabled = is_word(disabled.value, "true");
-    if (is_disabled || (exporter.value != NULL && !list_has(exporter.value, "otlp"))) {
+    bool lacks_otlp = exporter.value != NULL && !list_has(exporter.value, "otlp");
+    if (is_disabled || (lacks_otlp && names_other_exporter(exporter.value))) {
         log_info("not sending traces", "variable=%s why=\"it turns OTLP off\"",
                  is_disabled ? disabled.name : exporter.name);
         return false;
     }
+    if (lacks_otlp)
+        warn_ignored(&exporter, "write otlp or none");
     if (disabled.value != NULL && !is_word(disabled.value, "false"))
         warn_ignored(&disabled, "write true or false");
     bool is_grpc = is_word(protocol.value, "grpc");

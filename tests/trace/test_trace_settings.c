@@ -41,6 +41,7 @@ static const struct {
     { OTLP "COMPRESSION=gzip", URL },
     { "OTEL_SDK_DISABLED=1", URL },
     { "OTEL_TRACES_EXPORTER=console, OTLP", URL },
+    { "OTEL_TRACES_EXPORTER=otpl", URL },
     { OTLP "ENDPOINT=", NULL },
     { OTLP "ENDPOINT=b:4317", NULL },
     { OTLP "PROTOCOL=grpc", NULL },
