@@ -131,15 +131,18 @@ static void exit_at_once(int number)
     _exit(EXIT_STATUS_OK);
 }
 
+/* Process 1 of a container has handlers in place of the default actions. */
+static void (*sigterm_before)(int), (*sigint_before)(int);
+
 void exit_on_signal_begin(void)
 {
     signal(SIGHUP, SIG_IGN);
-    signal(SIGTERM, exit_at_once);
-    signal(SIGINT, exit_at_once);
+    sigterm_before = signal(SIGTERM, exit_at_once);
+    sigint_before = signal(SIGINT, exit_at_once);
 }
 
 void exit_on_signal_end(void)
 {
-    signal(SIGTERM, SIG_DFL);
-    signal(SIGINT, SIG_DFL);
+    signal(SIGTERM, sigterm_before);
+    signal(SIGINT, sigint_before);
 }
