@@ -144,6 +144,12 @@ class Output(Folders):
             (self.keys(), (self.source / "password").read_bytes()), ({"password": b"stored\n"}, b"saved\n")
         )
 
+    def test_the_header_of_a_diff_ends_a_name_with_a_space_as_patch_expects(self) -> None:
+        self.put({"a b": b"stored\n"})
+        fill(self.source, {"a b": b"saved\n"})
+        ran = self.command("push", str(self.source), self.prefix, "--dry-run", "--diff")
+        self.assertEqual(ran.stdout.splitlines()[:2], [f"--- {self.prefix}a b\t", f"+++ {self.source}/a b\t"])
+
 
 if __name__ == "__main__":
     main()

@@ -161,13 +161,15 @@ static bool deletes_unrelated(const struct comparison *c)
 
 /* ---- reporting */
 
-static void print_path(const char *label, const struct listing *listing, const struct listed *item)
+/* In the header of a diff, patch(1) takes a space for the end of a name unless a tab follows. */
+static void print_path(const char *label, const struct listing *listing, const struct listed *item,
+                       bool is_header)
 {
     struct blob *path =
         item != NULL ? listing_path(listing, item->name) : blob_copy(slice_text("/dev/null"));
     fputs(label, stdout);
     client_print_key(holdfast_bytes(path->data, path->size), false);
-    putchar('\n');
+    puts(is_header && memchr(path->data, ' ', path->size) != NULL ? "\t" : "");
     blob_unref(path);
 }
 
@@ -179,8 +181,8 @@ static struct slice value_of(const struct listed *item)
 static void print_diff(const struct comparison *c, const struct client_flags *flags,
                        const struct difference *d)
 {
-    print_path("--- ", c->target, d->before);
-    print_path("+++ ", c->source, d->after);
+    print_path("--- ", c->target, d->before, true);
+    print_path("+++ ", c->source, d->after, true);
     /* With a prefix that is too short, what only the prefix has may be other people's secrets.  So
      * may the files that a pull would delete. */
     if (d->after == NULL || (d->before == NULL && !is_push(c)))
@@ -222,7 +224,7 @@ static void print_differences(const struct comparison *c, const struct client_fl
             print_diff(c, flags, d);
         } else {
             fputs(action_of(d), stdout);
-            print_path("\t", c->target, d->after != NULL ? d->after : d->before);
+            print_path("\t", c->target, d->after != NULL ? d->after : d->before, false);
         }
     }
     if (shown < c->n)
