@@ -8,6 +8,7 @@
 #include <server/directory/mount_check.h>
 
 #include <base/encoding/text.h>
+#include <base/os/statx.h>
 #include <server/directory/directory_advice.h>
 #include <server/process.h>
 
@@ -20,13 +21,6 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-/* musl before 1.2.5 has no statx function, so we make the system call directly. */
-#ifndef STATX_TYPE
-#include <linux/stat.h>
-#include <sys/syscall.h>
-#define statx(...) syscall(SYS_statx, __VA_ARGS__)
-#endif
 
 /* Stores in `out` the real path of `path`, or of its nearest ancestor that exists.  May modify
  * `path`.  Returns false if no ancestor can be resolved. */
