@@ -67,9 +67,9 @@ static bool is_push(const struct comparison *c)
     return c->target == &c->keys;
 }
 
-static const char *protected_noun(const struct comparison *c)
+static const char *kept_noun(const struct comparison *c)
 {
-    return is_push(c) ? "leased key" : "link or special file";
+    return is_push(c) ? "leased key" : "foreign file";
 }
 
 /* Returns true if `other`, an item of the target, will be gone before `item` is written.  Otherwise
@@ -82,7 +82,9 @@ static bool gives_way(const struct comparison *c, const struct client_flags *fla
         return true;
     const char *noun = is_push(c) ? "key" : "file";
     if (other->kind == LISTED_PROTECTED)
-        noun = protected_noun(c);
+        noun = is_push(c) ? kept_noun(c) : "link or special file";
+    else if (other->kind == LISTED_FOREIGN)
+        noun = kept_noun(c);
     else if (other->kind != LISTED_PLAIN)
         noun = other->kind == LISTED_FOLDER ? "folder" : "hidden file";
     return print_failure("the %s %s is in the way of the %s %s; nothing was changed; %s", noun,
@@ -145,12 +147,12 @@ static bool find_differences(struct comparison *c, const struct client_flags *fl
             continue;
         if (before->kind == LISTED_PLAIN)
             c->differences[c->n++] = (struct difference){ before->name, before, NULL };
-        c->kept += before->kind == LISTED_PROTECTED;
+        c->kept += before->kind == LISTED_PROTECTED || before->kind == LISTED_FOREIGN;
     }
     return true;
 }
 
-/* With an unset variable, "env/$NAME" or "./$DIR" names the parent of the intended target. */
+/* With an unset variable, "env/$NAME" names the parent of the prefix that a push was meant for. */
 static bool deletes_unrelated(const struct comparison *c)
 {
     for (size_t i = 0; i < c->source->n; i++)
@@ -240,7 +242,7 @@ static void print_summary(const struct comparison *c, const struct client_flags 
     else
         printf("wrote %zu, deleted %zu", c->n_puts, c->n - c->n_puts);
     if (c->kept > 0)
-        printf(", kept %s", COUNTED(c->kept, protected_noun(c)));
+        printf(", kept %s", COUNTED(c->kept, kept_noun(c)));
     if (c->source->hidden > 0)
         printf(", skipped %s", COUNTED(c->source->hidden, "hidden name"));
     printf(", revision %" PRIu64 "\n", c->revision);
@@ -280,19 +282,20 @@ static int compare_and_apply(struct session *session, const struct direction *di
         return status;
     if (!find_differences(c, flags))
         return COMMAND_USAGE;
-    if (!flags->yes && deletes_unrelated(c)) {
+    if (is_push(c) && !flags->yes && deletes_unrelated(c)) {
         /* The source may be the wrong one too, so show none of its values. */
         if (comparison_only_shows(flags) && !flags->json)
             print_differences(c, flags, false);
         fflush(stdout);
-        print_failure("%s has no name in common with %s, so --delete would remove all its %s, such "
-                      "as %s; nothing was changed; if you want that, add --yes",
-                      QUOTED_ROOT(c->target), QUOTED_ROOT(c->source), is_push(c) ? "keys" : "files",
-                      QUOTED_PATH(c->target, c->differences[c->n_puts].name));
+        print_failure(
+            "%s has no name in common with %s, so --delete would remove all its keys, such "
+            "as %s; nothing was changed; if you want that, add --yes",
+            QUOTED_ROOT(c->target), QUOTED_ROOT(c->source),
+            QUOTED_PATH(c->target, c->differences[c->n_puts].name));
         return COMMAND_USAGE;
     }
     c->revision = c->keys.revision;
-    if (c->n > 0 && !comparison_only_shows(flags))
+    if ((c->n > 0 || !is_push(c)) && !comparison_only_shows(flags))
         status = direction->apply(session, c);
     if (status == COMMAND_OK && flags->json) {
         print_json(c, flags);

@@ -23,7 +23,7 @@ struct comparison {
     /* The puts in the order of their names, and then the deletes. */
     struct difference *differences;
     size_t n, n_puts;
-    uint64_t kept; /* The number of protected items that --delete leaves alone. */
+    uint64_t kept; /* The number of protected and foreign items that --delete leaves alone. */
     /* `apply` sets these for a push: the last revision written, and the command that undoes the
      * push.  The comparison frees the command. */
     uint64_t revision;
@@ -38,7 +38,7 @@ struct direction {
     /* Called instead of `apply` by --dry-run and --check.  Returns false if `apply` would be
      * refused.  May be NULL. */
     bool (*preview)(const struct session *session, const struct comparison *comparison);
-    /* Called only if there are differences. */
+    /* For a push, called only if there are differences. */
     int (*apply)(struct session *session, struct comparison *comparison);
     void *ctx;
 };
