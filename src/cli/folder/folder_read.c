@@ -22,7 +22,7 @@
 struct walk {
     struct listing *out;
     const struct listing *keys; /* NULL for a push. */
-    const struct client_flags *flags;
+    const struct listing *recorded;
     bool is_locked;
     struct survey *survey; /* NULL for a pull. */
     bool skips_content;
@@ -151,32 +151,72 @@ static bool add_source(struct walk *walk, int folder, const char *part,
 
 /* ---- for a pull */
 
+/* Returns true if `listing` has a name in the folder that the current name would be. */
+static bool has_names_below(struct walk *walk, const struct listing *listing)
+{
+    struct slice folder = slice_of(walk->name, walk->size + 1);
+    walk->name[walk->size] = '/';
+    return listing_has_prefix_at(listing, listing_seek(listing, folder), folder);
+}
+
+/* Returns true if the current name, or a folder above it, has a key. */
+static bool is_in_place_of_key(const struct walk *walk)
+{
+    for (size_t size = 1; size <= walk->size; size++)
+        if ((size == walk->size || walk->name[size] == '/') &&
+            listing_find(walk->keys, slice_of(walk->name, size)) != NULL)
+            return true;
+    return false;
+}
+
+static bool add_foreign(struct walk *walk)
+{
+    listing_add(walk->out, LISTED_FOREIGN, name_of(walk));
+    return true;
+}
+
+static bool add_target_folder(struct walk *walk, int folder, const char *part, bool is_needed,
+                              const struct ancestor *parent)
+{
+    walk->name[walk->size++] = '/';
+    struct slice name = name_of(walk);
+    if (name.size > LISTING_NAME_MAX)
+        return refuse(walk, strerror(ENAMETOOLONG));
+    if (is_needed || faccessat(folder, part, R_OK | X_OK, AT_EACCESS) == 0) {
+        listing_add(walk->out, LISTED_FOLDER, name);
+        return enter(walk, folder, part, parent);
+    }
+    /* Assume that our files are still there.  Only an attempt to delete them fails. */
+    const struct listing *own = walk->recorded;
+    for (size_t i = listing_seek(own, name); listing_has_prefix_at(own, i, name); i++)
+        listing_add(walk->out, own->items[i].kind, own->items[i].name);
+    return true;
+}
+
+/* What concerns neither a key nor the record is not even examined, so it cannot cause a failure. */
 static bool add_target(struct walk *walk, int folder, const char *part,
                        const struct ancestor *parent)
 {
-    const struct client_flags *flags = walk->flags;
     struct stat status;
     const char *why;
+    bool has_key = listing_find(walk->keys, name_of(walk)) != NULL;
+    bool is_own = has_key || listing_find(walk->recorded, name_of(walk)) != NULL;
+    bool is_needed = has_key || has_names_below(walk, walk->keys) || is_in_place_of_key(walk);
+    bool is_entered = is_needed || has_names_below(walk, walk->recorded);
+    if (!is_own && !is_entered)
+        return add_foreign(walk);
     if (fstatat(folder, part, &status, AT_SYMLINK_NOFOLLOW) != 0)
         return errno == ENOENT || refuse_errno(walk);
-    if (S_ISDIR(status.st_mode)) {
-        walk->name[walk->size++] = '/';
-        struct slice name = name_of(walk);
-        listing_add(walk->out, LISTED_FOLDER, name);
-        bool has_keys = listing_has_prefix_at(walk->keys, listing_seek(walk->keys, name), name);
-        if (!has_keys && !flags->deletes)
-            return true;
-        return name.size > LISTING_NAME_MAX ? refuse(walk, strerror(ENAMETOOLONG))
-                                            : enter(walk, folder, part, parent);
-    }
+    if (S_ISDIR(status.st_mode))
+        return is_entered ? add_target_folder(walk, folder, part, is_needed, parent)
+                          : add_foreign(walk);
+    if (S_ISREG(status.st_mode) && !is_own)
+        return add_foreign(walk);
     struct listed *file = listing_add(
         walk->out, S_ISREG(status.st_mode) ? LISTED_PLAIN : LISTED_PROTECTED, name_of(walk));
     file->permissions = status.st_mode & 07777;
-    file->owner = status.st_uid;
-    file->group = status.st_gid;
-    bool is_compared = listing_find(walk->keys, file->name) != NULL;
     /* A file that cannot be read counts as different. */
-    if (is_compared && file->kind == LISTED_PLAIN && status.st_size <= VALUE_SIZE_MAX)
+    if (has_key && file->kind == LISTED_PLAIN && status.st_size <= VALUE_SIZE_MAX)
         file->value = read_file(folder, part, (size_t)status.st_size, &why);
     return true;
 }
@@ -272,8 +312,8 @@ bool folder_read_source(const char *path, struct listing *out, struct survey *su
 }
 
 bool folder_read_target(int root, bool is_locked, const struct listing *keys,
-                        const struct client_flags *flags, struct listing *out)
+                        const struct listing *recorded, struct listing *out)
 {
-    struct walk walk = { .out = out, .keys = keys, .flags = flags, .is_locked = is_locked };
+    struct walk walk = { .out = out, .keys = keys, .recorded = recorded, .is_locked = is_locked };
     return walk_root(&walk, root, ".");
 }

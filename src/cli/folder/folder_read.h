@@ -5,7 +5,6 @@
 
 #include <cli/folder/listing.h>
 #include <cli/folder/survey.h>
-#include <cli/session/client_flags.h>
 
 #include <inttypes.h>
 
@@ -15,10 +14,11 @@ bool folder_read_source(const char *path, struct listing *out, struct survey *su
 
 /* The name of a file that a pull has not renamed yet, from a random number and a counter. */
 #define FOLDER_TEMPORARY_FORMAT ".holdfast-%016" PRIx64 "-%zu"
+enum { FOLDER_TEMPORARY_MAX = 64 };
 /* For a pull of `keys` into the open folder `root`: follows no link, and reads only what the pull
- * can affect.  It lists no temporary files.  If `is_locked`, they are those of a pull that was
- * killed, and it deletes them. */
+ * can affect, which is the keys' places and the `recorded` names.  It lists no temporary files.  If
+ * `is_locked`, they are those of a pull that was killed, and it deletes them. */
 bool folder_read_target(int root, bool is_locked, const struct listing *keys,
-                        const struct client_flags *flags, struct listing *out);
+                        const struct listing *recorded, struct listing *out);
 
 #endif

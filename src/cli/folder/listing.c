@@ -10,7 +10,7 @@
 
 void listing_init(struct listing *listing, struct slice root)
 {
-    bool has_slash = root.size > 0 && ((const char *)root.data)[root.size - 1] == '/';
+    bool has_slash = listing_is_folder(root);
     *listing = (struct listing){ .root = blob_new(root.size + (has_slash ? 0 : 1)) };
     slice_copy(listing->root->data, root);
     listing->root->data[listing->root->size - 1] = '/';
@@ -109,6 +109,11 @@ static struct slice next_part(struct slice name, size_t *at)
 static bool is_dots(struct slice part)
 {
     return slice_equal(part, slice_text(".")) || slice_equal(part, slice_text(".."));
+}
+
+bool listing_is_folder(struct slice name)
+{
+    return name.size > 0 && ((const char *)name.data)[name.size - 1] == '/';
 }
 
 bool listing_is_hidden(struct slice name)

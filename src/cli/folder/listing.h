@@ -11,22 +11,20 @@
 
 enum { LISTING_NAME_MAX = PATH_MAX - 1, LISTING_PART_MAX = NAME_MAX };
 
-/* The last two kinds occur only in the folder that a pull writes to. */
+/* The last three kinds occur only in the folder that a pull writes to. */
 enum listed_kind {
     LISTED_PLAIN,     /* A regular file, or a key without a lease. */
     LISTED_PROTECTED, /* Never replaced or deleted: a link, a special file, or a leased key. */
     LISTED_FOLDER,    /* Its name ends with a slash. */
     LISTED_HIDDEN,
+    LISTED_FOREIGN, /* Anything that has no key, and that no pull of this prefix has written. */
 };
 
 struct listed {
     enum listed_kind kind;
     struct slice name;  /* A NUL follows it. */
     struct blob *value; /* NULL if it was not read. */
-    /* Of a file: */
-    mode_t permissions;
-    uid_t owner;
-    gid_t group;
+    mode_t permissions; /* Of a file. */
 };
 
 struct listing {
@@ -61,6 +59,8 @@ const char *listing_quote(const struct listing *listing, struct slice name,
 #define QUOTED_PATH(listing, name) listing_quote(listing, name, (char[LISTING_QUOTED_MAX]){ 0 })
 #define QUOTED_ROOT(listing) QUOTED_PATH(listing, slice_text(""))
 
+/* Returns true if `name` ends with a slash. */
+bool listing_is_folder(struct slice name);
 /* Returns true if a part of `name` begins with a dot.  "." and ".." are invalid, not hidden. */
 bool listing_is_hidden(struct slice name);
 /* Returns why no file in a folder can have this name, or NULL if one can. */
