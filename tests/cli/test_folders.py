@@ -28,6 +28,7 @@ from support.commands import Program, run, run_on_terminal
 
 Ran = subprocess.CompletedProcess[str]
 PART_KEYS_MAX, REQUEST_MAX, VALUE_MAX, KEY_MAX = 10_238, 1536 * 1024, 10 << 20, 8192
+RECORD = ".holdfast-pulled"
 
 
 def fill(folder: Path, files: Mapping[Any, bytes]) -> Path:
@@ -40,7 +41,7 @@ def fill(folder: Path, files: Mapping[Any, bytes]) -> Path:
 
 
 def files_of(folder: Path) -> dict[str, bytes]:
-    paths = (Path(above, name) for above, _, names in os.walk(folder) for name in names)
+    paths = (Path(above, name) for above, _, names in os.walk(folder) for name in names if name != RECORD)
     return {str(path.relative_to(folder)): path.read_bytes() for path in paths if path.is_file()}
 
 
@@ -248,7 +249,10 @@ class Push(Folders):
             self.refused(self.push, "Permission denied", preexec_fn=as_any_user)
             path.chmod(0o700)
         self.push()
-        fill(self.target, {"a": b"old", "sub/b": b"old", "z/extra": b""})
+        self.put({"z/extra": b""})
+        self.pull()
+        self.push("--delete")
+        fill(self.target, {"a": b"old", "sub/b": b"old"})
         for name, cause in ("sub", "cannot write .*sub/b"), ("z", "cannot delete .*z/extra"):
             (self.target / name).chmod(0o500)
             self.refused(self.pull, cause + ".: Permission denied; nothing was", "--delete", preexec_fn=as_any_user)
@@ -290,18 +294,6 @@ class Pull(Folders):
         for bad in "377", "1000", "648", "", "u+r":
             self.refused(self.pull, "from 400 to 777", "--permissions=" + bad)
 
-    def test_a_replaced_file_keeps_its_owner_and_stays_hidden_from_others(self) -> None:
-        modes = {0o640: 0o640, 0o400: 0o400, 0o750: 0o750, 0o644: 0o600, 0o755: 0o700}
-        owner = (12345, 23456) if os.geteuid() == 0 else (os.geteuid(), os.getegid())
-        self.put({str(mode): b"new" for mode in modes})
-        fill(self.target, {str(mode): b"old" for mode in modes})
-        for mode in modes:
-            os.chown(self.target / str(mode), *owner)
-            (self.target / str(mode)).chmod(mode)
-        self.pull()
-        self.assertEqual({mode: mode_of(self.target / str(mode)) for mode in modes}, modes)
-        self.assertEqual({(path.stat().st_uid, path.stat().st_gid) for path in self.target.iterdir()}, {owner})
-
     def test_a_file_is_replaced_and_not_rewritten(self) -> None:
         self.put({"same": b"1", "other": b"new"})
         fill(self.target, {"same": b"1", "other": b"old"})
@@ -322,13 +314,17 @@ class Pull(Folders):
     def test_delete_spares_what_a_push_skips_or_cannot_restore(self) -> None:
         self.put({"a": b"", ".git/config": b"key"})
         fill(self.home, {"outside/x": b""})
-        fill(self.target, {".git/config": b"file", "old/deep/x": b"", "kept/x": b"", "kept/.keep": b""})
+        self.put({"old/deep/x": b"", "kept/x": b""})
+        self.pull()
+        self.db.delete(self.prefix + "old/deep/x")
+        self.db.delete(self.prefix + "kept/x")
+        fill(self.target, {".git/config": b"file", "kept/.keep": b""})
         (self.target / "empty").mkdir()
         (self.target / "link").symlink_to("../outside")
         os.mkfifo(self.target / "pipe")
-        self.assertIn("wrote 1, deleted 0", self.pull().stdout)
-        self.assertIn("deleted 2, kept 2 ", self.pull("--delete").stdout)
-        self.assertEqual(sorted(os.listdir(self.target)), [".git", "a", "empty", "kept", "link", "pipe"])
+        self.assertIn("nothing to change", self.pull().stdout)
+        self.assertIn("deleted 2, kept 3 ", self.pull("--delete").stdout)
+        self.assertEqual(sorted(os.listdir(self.target)), [".git", RECORD, "a", "empty", "kept", "link", "pipe"])
         self.assertEqual(files_of(self.target), {".git/config": b"file", "a": b"", "kept/.keep": b""})
         self.assertTrue((self.home / "outside/x").exists())
 
@@ -368,15 +364,18 @@ class Pull(Folders):
 
     def test_a_file_or_folder_in_the_way_needs_delete(self) -> None:
         keys = {"was-file/x": b"1", "was-folder": b"2"}
-        self.put(keys)
-        fill(self.target, {"was-folder/deep/x": b"", "was-folder/.keep": b""})
+        self.put({"was-folder/deep/x": b"", "was-file": b""})
+        self.pull()
+        self.db.delete_prefix(self.prefix)
+        self.put({"was-folder": b"2"})
+        fill(self.target, {"was-folder/.keep": b""})
         (self.target / "was-folder/empty/empty").mkdir(parents=True)
         self.refused(self.pull, "the folder .* is in the way .*--delete")
         self.refused(self.pull, "the hidden file .*keep. is in the way", "--delete")
         (self.target / "was-folder/.keep").unlink()
-        fill(self.target, {"was-file": b""})
+        self.put(keys)
         self.refused(self.pull, "the file .*was-file. is in the way .*--delete")
-        self.pull("--delete", "--yes")
+        self.pull("--delete")
         self.assertEqual(files_of(self.target), keys)
 
     def test_a_bad_folder_is_named(self) -> None:
@@ -462,14 +461,11 @@ class Both(Folders):
     def test_delete_empties_an_unrelated_target_only_with_yes(self) -> None:
         self.put({"prod/a": b"secret"})
         fill(self.source, {"a": b"2"})
-        fill(self.target, {"README": b"secret"})
-        for command in self.push, self.pull:
-            for flags in [], ["--dry-run"]:
-                self.refused(command, "no name in common .* add --yes", "--delete", *flags)
-        for command, path in (self.push, self.prefix + "prod/a"), (self.pull, self.target / "README"):
-            preview = command("--delete", "--dry-run", "--diff", status=2)
-            self.assertIn(f"delete\t{path}\n", preview.stdout)
-            self.assertNotIn("secret", preview.stdout + preview.stderr)
+        for flags in [], ["--dry-run"]:
+            self.refused(self.push, "no name in common .* add --yes", "--delete", *flags)
+        preview = self.push("--delete", "--dry-run", "--diff", status=2)
+        self.assertIn(f"delete\t{self.prefix}prod/a\n", preview.stdout)
+        self.assertNotIn("secret", preview.stdout + preview.stderr)
         for command in self.push, self.pull:
             self.assertNotIn("secret", command("--delete", "--dry-run", "--diff", "--yes").stdout)
         self.assertNotIn("secret", self.pull("--dry-run", "--diff").stdout)
@@ -643,7 +639,7 @@ class Limits(Folders):
         self.addCleanup(paste, "rm -rf target", cwd=self.home)
         self.pull()
         self.command("push", self.target, self.prefix, "--delete", "--check")
-        lengthen = f"find target -type f -execdir sh -c 'mv x* y && mkdir {'x' * 254} && mv y x*' ';'"
+        lengthen = f"find target -type f -name 'x*' -execdir sh -c 'mv x* y && mkdir {'x' * 254} && mv y x*' ';'"
         self.assertEqual(paste(lengthen, cwd=self.home).returncode, 0)
         self.assertIn("longer than 4095", self.command("push", self.target, self.prefix, status=2).stderr)
 

@@ -203,7 +203,7 @@ class Programs(Checkout):
         files = {"binary": b"\xff\0\n", "empty": b"", "grüße <a>": b"x", "host": b"db1", "null": b""}
         self.assertEqual(self.keys(), {"odd/": b"text"} | {f"app/{name}": value for name, value in files.items()})
         self.paste(inline_command(PAGE.path, "holdfast pull"))
-        self.assertEqual({path.name: path.read_bytes() for path in (self.folder / "config").iterdir()}, files)
+        self.assertEqual({path.name: path.read_bytes() for path in (self.folder / "config").glob("[!.]*")}, files)
 
 
 class Nginx(Checkout):
