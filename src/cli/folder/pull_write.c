@@ -1,8 +1,8 @@
 /* pull_write.c - changes the files of a pull, in two phases.
  *
- * The first does or checks whatever can fail.  It creates the missing folders, writes each new file
- * under a hidden name, and ends by adding the new names to the record.  After a failure or a
- * signal, all of that is taken back.
+ * The first does or checks whatever can fail.  It writes each new file under a hidden name, into
+ * the nearest folder that exists on its path.  Then it adds the new names to the record, and
+ * creates the missing folders.  After a failure or a signal, all of that is taken back.
  *
  * The second deletes files, and renames the new ones into place.  Only when that is durable does
  * the record lose the deleted names.  So after a crash, it has every file that a pull has left. */
@@ -40,8 +40,7 @@ struct writer {
     struct listing names;
     mode_t given_permissions, new_permissions;
     uint64_t id; /* Tells our temporary files from those of another pull. */
-    /* For each put, the size of the part of its name that is the temporary file's folder.  That is
-     * its own folder, unless a file has to make way for it. */
+    /* For each put, the size of the part of its name that is the temporary file's folder. */
     size_t *staged_in;
     size_t n_staged, n_renamed;
     size_t n_other_owners, last_other_owner;
@@ -194,7 +193,8 @@ static bool set_attributes(struct writer *w, size_t i, int folder, int fd)
 static bool stage(struct writer *w, size_t i)
 {
     const struct blob *value = w->comparison->differences[i].after->value;
-    int folder = beneath_open_nearest(w->root, name_at(w, i), w->new_permissions, &w->staged_in[i]);
+    int folder =
+        beneath_open_nearest(w->root, name_at(w, i), BENEATH_CREATES_NOTHING, &w->staged_in[i]);
     int fd = folder < 0 ? -1
                         : openat(folder, TEMPORARY_NAME(w, i),
                                  O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, PRIVATE);
@@ -212,6 +212,16 @@ static bool sync_staged(struct writer *w, size_t i)
         return beneath_close(folder, folder >= 0 && sync_file_system(w, folder));
     int fd = open_to_read(folder, TEMPORARY_NAME(w, i));
     return beneath_close(folder, beneath_close(fd, fd >= 0 && fsync(fd) == 0));
+}
+
+/* A folder in the place of a file has to wait until that file is deleted. */
+static bool make_folders(struct writer *w, size_t i)
+{
+    struct slice name = name_at(w, i);
+    if (w->staged_in[i] == folder_of(name).size)
+        return true;
+    int folder = beneath_open_nearest(w->root, name, w->new_permissions, &(size_t){ 0 });
+    return beneath_close(folder, folder >= 0);
 }
 
 static bool delete_file(struct writer *w, size_t i)
@@ -262,14 +272,15 @@ struct step {
     bool is_visible; /* A signal no longer stops the pull, and a failure leaves it half done. */
 };
 
-static const struct step PREPARING[] = {
+static const struct step BEFORE_RECORD[] = {
     { check, "checking", .is_for_puts = true, .is_for_deletes = true },
     { stage, "writing", .is_for_puts = true },
     { sync_staged, "syncing", .is_for_puts = true },
     {},
 };
 
-static const struct step CHANGING[] = {
+static const struct step AFTER_RECORD[] = {
+    { make_folders, "creating folders", .is_for_puts = true },
     { delete_file, "deleting", .is_for_deletes = true, .is_visible = true },
     { rename_staged, "renaming", .is_for_puts = true, .is_visible = true },
     { remove_emptied_folders, "deleting", .is_for_deletes = true, .is_visible = true },
@@ -333,11 +344,11 @@ static void take_back(struct writer *w)
 
 static int change_files(struct writer *w)
 {
-    int status = run_steps(w, PREPARING);
+    int status = run_steps(w, BEFORE_RECORD);
     if (status == COMMAND_OK && !save_record(w))
         status = refuse(w, "write", slice_text(PULL_RECORD_NAME), false);
     if (status == COMMAND_OK)
-        status = run_steps(w, CHANGING);
+        status = run_steps(w, AFTER_RECORD);
     if (status == COMMAND_OK)
         return status;
     take_back(w);
