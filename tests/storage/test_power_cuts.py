@@ -9,21 +9,15 @@ import collections
 import contextlib
 import http.client
 import itertools
-import os
 import random
-import shlex
-import shutil
-import subprocess
-import sys
-import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from support.chaos_cluster import seeded
-from support.cluster import HANG_S, PATIENT, SEED, TOP, Cluster, env_int, main, wait_for
+from support.cluster import HANG_S, PATIENT, SEED, Cluster, env_int, main, wait_for
 from support.commands import output_of
 from support.log_file import REPLAYED, keys_in_log, last_index_by_doctor, lmdb_tool
-from support.volume import Disk, succeeds
+from support.power_disk import PowerDisk, build_or_skip, enter_namespace
 
 CUTS = env_int("HOLDFAST_POWER_CUTS", 100)
 # The sizes of values, and their weights.  A slot holds 64 KiB.
@@ -31,53 +25,10 @@ SIZES = {10: 10, 1000: 6, 5000: 4, 30_000: 1, 65_000: 1, 70_000: 1, 200_000: 0.5
 # A cut comes after a random number of the disk's writes and flushes, up to these.
 START_REQUESTS, LOAD_REQUESTS = 60, 600
 LOG_KEEP = 300  # more entries than are written between two cuts
-IN_NAMESPACE = "HOLDFAST_HAS_OWN_MOUNTS"
 
 
 def setUpModule():
-    global POWER_DISK
-    if not succeeds("pkg-config", "fuse3"):
-        raise unittest.SkipTest("libfuse3-dev is not installed")
-    if IN_NAMESPACE not in os.environ or not os.access("/dev/fuse", os.W_OK):
-        raise unittest.SkipTest("needs root, and /dev/fuse")
-    # Not in the Makefile, so that the other tests do not need libfuse.
-    POWER_DISK = unittest.enterModuleContext(tempfile.TemporaryDirectory()) + "/power_disk"
-    fuse = subprocess.check_output(["pkg-config", "--cflags", "--libs", "fuse3"], text=True).split()
-    compiler = shlex.split(os.environ.get("CC", "gcc"))
-    source = f"{TOP}/tests/faults/power_disk.c"
-    subprocess.run([*compiler, "-std=gnu23", "-O2", "-o", POWER_DISK, source, *fuse], check=True)
-
-
-class PowerDisk:
-    def __init__(self, folder, kind):
-        self.image, self.fuse, self.path = f"{folder}/image", f"{folder}/fuse", f"{folder}/data"
-        self.device = f"{self.fuse}/disk"
-        _, *mkfs = Disk.FORMATS[kind]
-        if not shutil.which(mkfs[0]):
-            raise unittest.SkipTest(f"{mkfs[0]} is not installed")
-        os.mkdir(self.fuse)
-        os.mkdir(self.path)
-        subprocess.run(["truncate", "--size=2G", self.image], check=True)
-        subprocess.run([*mkfs, self.image], check=True, capture_output=True)
-
-    @contextlib.contextmanager
-    def mounted(self, seed):
-        with subprocess.Popen([POWER_DISK, self.image, self.fuse, str(seed)]) as server, contextlib.ExitStack() as undo:
-            wait_for("the disk appears", lambda: os.path.ismount(self.fuse) or server.poll() is not None)
-            undo.callback(subprocess.run, ["umount", "--lazy", self.fuse], check=True)
-            subprocess.run(["mount", "-o", "loop", self.device, self.path], check=True)
-            undo.callback(subprocess.run, ["umount", "--lazy", self.path], check=True)
-            yield
-
-    def cut_after(self, requests):
-        os.setxattr(self.device, "user.power", b"%d" % requests)
-
-    def is_off(self):
-        try:
-            os.statvfs(self.device)
-        except OSError:
-            return True
-        return False
+    build_or_skip()
 
 
 def value_of(key):
@@ -190,6 +141,5 @@ class PowerCuts(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    if IN_NAMESPACE not in os.environ and succeeds("unshare", "--mount", "true"):
-        os.execvpe("unshare", ["unshare", "--mount", sys.executable, *sys.argv], {**os.environ, IN_NAMESPACE: "1"})
+    enter_namespace()
     main()
