@@ -4,6 +4,7 @@
 #include <base/blob.h>
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
+#include <cli/folder/pull_record.h>
 
 #include <stdint.h>
 #include <stdio.h>
@@ -47,7 +48,7 @@ void survey_add_hidden(struct survey *survey, struct slice name)
     size_t start = slash != NULL ? (size_t)(slash + 1 - (const char *)name.data) : 0;
     struct slice part = slice_of((const char *)name.data + start, name.size - start);
     /* The record of a pull is ours, so nobody misses it among the keys. */
-    if (!slice_equal(part, slice_text(".holdfast-pulled")))
+    if (!slice_equal(part, slice_text(PULL_RECORD_NAME)))
         listing_add(&survey->hidden, LISTED_HIDDEN, name);
 }
 
