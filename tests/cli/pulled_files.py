@@ -36,10 +36,16 @@ def set_attribute(path: Path, name: str, value: bytes) -> None:
         raise
 
 
+def acl_of(owner: int, users: dict[int, int], group: int, mask: int) -> bytes:
+    """The entries are those of linux/posix_acl_xattr.h.  Others get nothing."""
+    named = ((0x02, permissions, user) for user, permissions in users.items())
+    entries = (0x01, owner, -1), *named, (0x04, group, -1), (0x10, mask, -1), (0x20, 0, -1)
+    return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+
+
 def let_read(path: Path, user: int, name: str = ACL) -> None:
-    """As `chmod 700` and then `setfacl -m u:USER:r` do.  The entries are those of linux/posix_acl_xattr.h."""
-    entries = (0x01, 7, -1), (0x02, 4, user), (0x04, 0, -1), (0x10, 4, -1), (0x20, 0, -1)
-    set_attribute(path, name, struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries))
+    """As `chmod 700` and then `setfacl -m u:USER:r` do."""
+    set_attribute(path, name, acl_of(owner=7, users={user: 4}, group=0, mask=4))
 
 
 def drop_capabilities(*capabilities: int) -> None:

@@ -5,7 +5,6 @@ HOLDFAST_OLD: the program of the last release, for the test against its nodes.""
 
 import base64
 import contextlib
-import ctypes
 import fcntl
 import json
 import os
@@ -23,6 +22,8 @@ from typing import Any
 
 from support import releases, stand_in
 from support.auth import ROOT, make_token, root_file, set_role
+from pulled_files import as_any_user
+
 from support.cluster import HANG_S, PROGRAM, Cluster, Node, SharedCluster, env_int, main, wait_for
 from support.commands import Program, run, run_on_terminal
 
@@ -236,13 +237,6 @@ class Push(Folders):
         self.refused(self.push, "sub/bad.: it is a pipe")
 
     def test_missing_permissions_change_nothing(self) -> None:
-        def as_any_user() -> None:
-            capbset_drop, dac_override, dac_read_search = 24, 1, 2
-            for capability in dac_override, dac_read_search:
-                if os.geteuid() == 0:
-                    assert prctl(capbset_drop, capability, 0, 0, 0) == 0
-
-        prctl = ctypes.CDLL(None).prctl
         fill(self.source, {"a": b"new", "sub/b": b"new"})
         for path in self.source / "sub/b", self.source / "sub":
             path.chmod(0)

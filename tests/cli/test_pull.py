@@ -6,10 +6,11 @@ import pwd
 import struct
 import subprocess
 import threading
+import unittest
 from collections.abc import Mapping
 from pathlib import Path
 
-from pulled_files import DEFAULT_ACL, as_any_user, attributes_of, let_read, needs_root, set_attribute
+from pulled_files import ACL, DEFAULT_ACL, acl_of, as_any_user, attributes_of, let_read, needs_root, set_attribute
 from test_folders import KEY_MAX, RECORD, Folders, files_of, fill, mode_of, proxy
 
 from support.cluster import HANG_S, PROGRAM, main
@@ -75,6 +76,33 @@ class Record(Pulls):
         fill(self.target, {"by-hand": b"", "by-pull": b""})
         self.assertIn("kept 2", self.pull("--delete").stdout)
 
+    def test_a_file_that_somebody_else_has_written_since_is_foreign(self) -> None:
+        self.pulled({"replaced": b"pull", "edited": b"pull", "stale": b"pull"}, {"a": b""})
+        (self.target / "replaced").unlink()
+        fill(self.target, {"replaced": b"hand", "edited": b"by hand"})
+        os.utime(self.target / "replaced", (1, 1))  # The clock of the file system may not have ticked.
+        self.pull()
+        self.assertIn("deleted 1, kept 2", self.pull("--delete").stdout)
+        self.assertEqual(set(files_of(self.target)), {"a", "replaced", "edited"})
+
+    def test_a_key_that_replaces_a_foreign_file_says_so(self) -> None:
+        self.pulled({"a": b"1"}, {"a": b"2", "tls.key": b"stored"})
+        fill(self.target, {"tls.key": b"local"})
+        for flags in ["--dry-run"], []:
+            self.assertRegex(self.pull(*flags).stderr, 'replace 1 file that no pull .*/tls.key"')
+
+    @unittest.skipUnless(succeeds("strace", "true"), "needs strace")
+    def test_a_killed_pull_claims_only_what_it_has_written(self) -> None:
+        self.pulled({"own": b"old"}, {"own": b"new", "tls.key": b"stored"})
+        fill(self.target, {"tls.key": b"local"})
+        after_the_record = "strace", "--trace=/^renameat", "--inject=/^renameat:signal=KILL:when=2"
+        command = *after_the_record, PROGRAM, "pull", self.prefix, self.target, self.where, "--timeout=60s"
+        subprocess.run(command, capture_output=True, timeout=HANG_S, check=False)
+        self.assertIn("tls.key", (self.target / RECORD).read_text())
+        self.db.delete_prefix(self.prefix)
+        self.pull("--delete", "--yes")
+        self.assertEqual(files_of(self.target), {"tls.key": b"local"})
+
     def test_two_prefixes_share_a_folder_and_the_last_one_has_the_name(self) -> None:
         other = self.prefix[:-1] + " 100%\n/"
         self.pulled({"mine": b"", "shared": b"first"}, {})
@@ -98,8 +126,8 @@ class Record(Pulls):
         fill(self.home, {"outside": b""})
         record, head = self.target / RECORD, f"prefix {self.prefix}\n"
         names = "../outside", "%2E%2E/outside", f"{self.home}/outside", ".git/config", "a%00", "a/", "%", "x" * 256
-        lines = "file a", "remove a\n", "\n", "\0\n", "prefix a\n", "file " + "x" * 4 * KEY_MAX + "\n"
-        for text in *(f"{head}file {name}\n" for name in names), *(head + line for line in lines), "file a\n":
+        lines = "file a 1", "file a\n", "remove a\n", "\n", "\0\n", "prefix a\n", "file " + "x" * 4 * KEY_MAX + "\n"
+        for text in *(f"{head}file {name} 1\n" for name in names), *(head + line for line in lines), "file a 1\n":
             record.write_text(text)
             self.refused(self.pull, "cannot read .*pulled.: .*if you remove that file", "--delete")
         for make in os.mkfifo, lambda path: path.symlink_to("../outside"):
@@ -116,6 +144,21 @@ class Record(Pulls):
             self.put({str(folder): b""})
             self.pull("--permissions=644")
             self.assertEqual(mode_of(self.target / RECORD), record)
+
+    def test_the_record_follows_the_acl_of_its_folder(self) -> None:
+        self.target.mkdir()
+        set_attribute(self.target, ACL, acl_of(owner=7, users={1001: 7, 1002: 5}, group=1, mask=7))
+        self.pulled({"a": b""}, {})
+        expected = acl_of(owner=4, users={1001: 4, 1002: 0}, group=0, mask=4)
+        self.assertEqual(os.getxattr(self.target / RECORD, ACL), expected)
+
+    def test_only_delete_needs_to_read_the_record(self) -> None:
+        self.pulled({"a": b"1"}, {"a": b"2"})
+        (self.target / RECORD).chmod(0)
+        self.refused(self.pull, "Permission denied.*without --delete", "--delete", preexec_fn=as_any_user)
+        self.pull(preexec_fn=as_any_user)
+        self.pull("--check", preexec_fn=as_any_user)
+        self.assertEqual((files_of(self.target), mode_of(self.target / RECORD)), ({"a": b"2"}, 0))
 
     def test_only_folders_that_a_pull_has_made_go_when_they_are_empty(self) -> None:
         (self.target / "given").mkdir(parents=True)

@@ -30,6 +30,8 @@ from support.cluster import HANG_S, PROGRAM, env_int, main
 from support.volume import succeeds
 
 ROUNDS = env_int("HOLDFAST_PULL_ROUNDS", 1)
+# A line of strace in which a name that is not the pull's own business is replaced or removed.
+FILE_CHANGE = re.compile(r'(?m)(renameat2?\(.*"|unlinkat\()[^"]*"(?!\.holdfast-)[^"]*"[^"\n]* = 0$')
 
 
 class Entry(NamedTuple):
@@ -107,7 +109,7 @@ class Faults(Folders):
         closed.chmod(0)
         ran = subprocess.run(
             ["strace", "-y", "-o", trace, *options, *command],
-            env={**os.environ, "ASAN_OPTIONS": "detect_leaks=0"},
+            env={**os.environ, "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":detect_leaks=0"},
             preexec_fn=obey_permissions,
             capture_output=True,
             text=True,
@@ -170,20 +172,24 @@ class Faults(Folders):
         for _ in range(ROUNDS):
             self.make_scene()
             self.reset()
-            calls = self.calls_on_folder(self.traced_pull()[1])
-            first_rename = next(i for i, (name, _) in enumerate(calls) if name.startswith("rename"))
-            later = [call for call in calls[first_rename + 1 :] if re.match("rename|unlink|mkdir|fsync", call[0])]
+            trace = self.traced_pull()[1]
+            first_change = next(i for i, line in enumerate(trace) if FILE_CHANGE.match(line))
+            early = self.calls_on_folder(trace[: first_change + 1])
+            rest = self.calls_on_folder(trace)[len(early) :]
+            later = [call for call in rest if re.match("rename|unlink|mkdir|fsync", call[0])]
             before = self.reset()
-            for name, number in calls[: first_rename + 1] + later:
+            for name, number in early + later:
                 with self.subTest(call=name, number=number):
-                    only = "-f", "--seccomp-bpf", f"--trace={name},/^renameat"
+                    only = "-f", "--seccomp-bpf", f"--trace={name},unlinkat,/^renameat"
                     ran, trace = self.traced_pull(*only, f"--inject={name}:error=EIO:when={number}")
                     self.assertIn(ran.returncode, range(4), ran.stderr)
-                    until_failure, is_injected, _ = "\n".join(trace).partition("(INJECTED)")
-                    outcomes["injected"] += bool(is_injected)
-                    if ran.returncode != 0 and not re.search(r"(?m)renameat.* = 0$", until_failure):
+                    until_failure = "\n".join(trace).partition("(INJECTED)")[0]
+                    if ran.returncode != 0 and not FILE_CHANGE.search(until_failure):
                         outcomes["changed nothing"] += 1
-                        self.assertEqual(state_of(self.target), before, ran.stderr)
+                        after = state_of(self.target)
+                        # A record that was written back has the permissions that suit its folder now.
+                        after[RECORD] = after[RECORD]._replace(attributes=before[RECORD].attributes)
+                        self.assertEqual(after, before, ran.stderr)
                         continue
                     if ran.returncode != 0:
                         outcomes["repaired"] += 1

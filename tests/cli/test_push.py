@@ -46,7 +46,7 @@ class OneState(Folders):
             (rewrite_and_keep_size_and_time, "a/deep/file"),
             (lambda: (self.source / "..2/linked").rename(file), "a/deep/file"),
             (file.unlink, "a/deep/file"),
-            (lambda: fill(self.source, {"a/deep/new": b""}), "a/deep/"),
+            (lambda: fill(self.source, {"a/deep/new": b""}), "a/deep/new"),
             (switch_link, "linked"),
             (replace_folder, ""),
         ]
@@ -60,9 +60,9 @@ class OneState(Folders):
                 self.assertEqual((status, self.keys()), (2, {}))
                 self.assertRegex(message, f'source/{name}[^"]*" changed while the folder was being read')
 
-    def test_a_change_inside_a_hidden_folder_does_not_count(self) -> None:
+    def test_a_change_of_hidden_files_does_not_count(self) -> None:
         fill(self.source, {"a": b"1", ".git/index": b""})
-        self.assertEqual(self.push_during(lambda: fill(self.source, {".git/index": b"2", ".git/new": b""}))[0], 0)
+        self.assertEqual(self.push_during(lambda: fill(self.source, {".git/index": b"2", ".a.swp": b""}))[0], 0)
 
 
 class Quotas(Folders):

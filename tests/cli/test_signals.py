@@ -78,6 +78,11 @@ def is_stopped(pid):
     return status_field(pid, 0) == "T"
 
 
+def has_pending(pid, number):
+    status = pathlib.Path(f"/proc/{pid}/status").read_text("utf-8")
+    return int(status.partition("ShdPnd:")[2].split()[0], 16) >> (number - 1) & 1
+
+
 def child_of(pid):
     return int(pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text("utf-8"))
 
@@ -125,7 +130,8 @@ class Job:
         """If the command is in the group that `action` signals, the wrapper is held back until the command has taken
         the signal.  A copy could otherwise merge with it."""
         group = self.pid if action is os.killpg else os.tcgetpgrp(self.terminal.fileno())
-        if not group == self.pid == os.getpgid(self.descendant()):
+        would_be_discarded = arguments == (KEYS["Ctrl-Z"],)  # by the SIGCONT below
+        if would_be_discarded or not group == self.pid == os.getpgid(self.descendant()):
             action(*arguments)
             return self.reports()
         os.kill(self.pid, signal.SIGSTOP)
@@ -199,6 +205,35 @@ class Signals(SharedCluster):
         os.kill(job.pid, signal.SIGCONT)
         self.assertEqual(job.reports(), [signal.SIGCONT])
         job.end()
+
+    def test_a_stop_signal_that_the_command_ignores_has_no_later_effect(self):
+        ignore = "signal.signal(signal.SIGTSTP, signal.SIG_IGN)"
+        job = Job(self, PLACES["on a terminal"], WRAPPERS["lock"], ignore)
+        self.assertEqual(job.send(signal.SIGTSTP), [signal.SIGTSTP])
+        os.kill(job.command, signal.SIGSTOP)
+        wait_for("the command stops", lambda: is_stopped(job.command))
+        os.kill(job.pid, signal.SIGCONT if is_stopped(job.pid) else signal.SIGUSR1)
+        wait_for("holdfast passes it on", lambda: has_pending(job.command, signal.SIGUSR1))
+        os.kill(job.command, signal.SIGCONT)
+        self.assertEqual(job.reports(2), [signal.SIGUSR1, signal.SIGCONT])
+        job.end()
+
+    def test_a_hang_up_during_a_restart_starts_nothing(self):
+        job = Job(self, TERMINAL, WRAPPERS["exec"])
+        self.put("2")
+        self.assertEqual(job.read(), signal.SIGTERM)
+        job.terminal.close()
+        self.assertEqual(sorted(job.reports(2)), [signal.SIGHUP, signal.SIGCONT])
+        self.assertEqual(job.end(), [])
+
+    def test_a_missing_command_is_refused(self):
+        for wrapper in WRAPPERS.values():
+            self.assertEqual(run(*wrapper[1:], env=self.cluster.client_environment()).returncode, 2, wrapper)
+
+    def test_a_watch_ends_when_its_command_finds_the_output_closed(self):
+        process = self.launch([*WRAPPERS["watch"], "yes"], stdout=subprocess.PIPE)
+        process.stdout.close()
+        self.assertEqual(process.wait(HANG_S), 128 + signal.SIGPIPE)
 
     def test_ctrl_z_stops_a_command_in_another_group(self):
         default = "signal.signal(signal.SIGTSTP, signal.SIG_DFL); awaited.remove(signal.SIGTSTP)"

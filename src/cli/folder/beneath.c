@@ -21,6 +21,11 @@ bool beneath_close(int fd, bool ok)
     return ok;
 }
 
+int beneath_open_file(int folder, const char *part)
+{
+    return openat(folder, part, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+}
+
 bool beneath_sync(int folder)
 {
     return fsync(folder) == 0 || errno == EINVAL;

@@ -18,6 +18,10 @@ enum { BENEATH_CREATES_NOTHING = 0 };
 /* Closes `fd` if it is valid, keeps errno, and returns `ok`. */
 bool beneath_close(int fd, bool ok);
 
+/* Opens a file of the open `folder` for reading, or returns -1.  Does not wait if a FIFO has taken
+ * the file's place. */
+int beneath_open_file(int folder, const char *part);
+
 /* Makes the entries of an open folder durable, if its file system can do that. */
 bool beneath_sync(int folder);
 

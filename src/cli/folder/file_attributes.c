@@ -6,10 +6,13 @@
 #include <base/blob.h>
 #include <base/encoding/text.h>
 
+#include <endian.h>
 #include <errno.h>
 #include <grp.h>
 #include <linux/fs.h>
 #include <linux/limits.h>
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
@@ -153,6 +156,21 @@ static bool copy_flags(const struct copy *copy)
                fail(copy, "flags"); /* File systems without flags differ in errno. */
     int wanted = (now & ~kept) | (old & kept);
     return wanted == now || ioctl(copy->to, FS_IOC_SETFLAGS, &wanted) == 0 || fail(copy, "flags");
+}
+
+bool file_attributes_let_writers_read(int folder, int file)
+{
+    enum { ENTRIES_MAX = XATTR_SIZE_MAX / sizeof(struct posix_acl_xattr_entry) };
+    struct {
+        struct posix_acl_xattr_header header;
+        struct posix_acl_xattr_entry entries[ENTRIES_MAX];
+    } *acl = memory_new(sizeof *acl);
+    ssize_t size = fgetxattr(folder, ACL, acl, sizeof *acl);
+    for (struct posix_acl_xattr_entry *at = acl->entries; at < acl->entries + ENTRIES_MAX; at++)
+        at->e_perm = htole16(le16toh(at->e_perm) & ACL_WRITE ? ACL_READ : 0);
+    bool ok = size > 0 && fsetxattr(file, ACL, acl, (size_t)size, 0) == 0;
+    free(acl);
+    return ok;
 }
 
 bool file_attributes_copy(int from, int to, mode_t permissions, bool *has_other_owner,

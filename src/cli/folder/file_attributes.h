@@ -15,5 +15,8 @@
  * would gain or lose access. */
 bool file_attributes_copy(int from, int to, mode_t permissions, bool *has_other_owner,
                           struct error_text *why);
+/* Gives `file` an ACL by which exactly those may read it who may write to `folder`.  Returns false
+ * if the folder has no ACL, or that fails. */
+bool file_attributes_let_writers_read(int folder, int file);
 
 #endif

@@ -7,6 +7,7 @@
 #include <base/limits.h>
 #include <base/progress_report.h>
 #include <base/slice.h>
+#include <cli/folder/beneath.h>
 
 #include <dirent.h>
 #include <errno.h>
@@ -60,8 +61,7 @@ static bool refuse_errno(const struct walk *walk)
 /* Returns NULL, and sets *why, unless the file is readable and has exactly `size` bytes. */
 static struct blob *read_file(int folder, const char *part, size_t size, const char **why)
 {
-    /* O_NONBLOCK, because a FIFO may have taken the file's place. */
-    int fd = openat(folder, part, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY);
+    int fd = beneath_open_file(folder, part);
     struct blob *value = blob_new(size + 1);
     ssize_t n = fd < 0 ? -1 : 1;
     for (value->size = 0; n > 0 && value->size <= size; value->size += n > 0 ? (size_t)n : 0)
@@ -189,7 +189,7 @@ static bool add_target_folder(struct walk *walk, int folder, const char *part, b
     /* Assume that our files are still there.  Only an attempt to delete them fails. */
     const struct listing *own = walk->recorded;
     for (size_t i = listing_seek(own, name); listing_has_prefix_at(own, i, name); i++)
-        listing_add(walk->out, own->items[i].kind, own->items[i].name);
+        listing_add(walk->out, own->items[i].kind, own->items[i].name)->stamp = own->items[i].stamp;
     return true;
 }
 
@@ -200,21 +200,24 @@ static bool add_target(struct walk *walk, int folder, const char *part,
     struct stat status;
     const char *why;
     bool has_key = listing_find(walk->keys, name_of(walk)) != NULL;
-    bool is_own = has_key || listing_find(walk->recorded, name_of(walk)) != NULL;
+    bool may_be_own = has_key || listing_find(walk->recorded, name_of(walk)) != NULL;
     bool is_needed = has_key || has_names_below(walk, walk->keys) || is_in_place_of_key(walk);
     bool is_entered = is_needed || has_names_below(walk, walk->recorded);
-    if (!is_own && !is_entered)
+    if (!may_be_own && !is_entered)
         return add_foreign(walk);
     if (fstatat(folder, part, &status, AT_SYMLINK_NOFOLLOW) != 0)
         return errno == ENOENT || refuse_errno(walk);
     if (S_ISDIR(status.st_mode))
         return is_entered ? add_target_folder(walk, folder, part, is_needed, parent)
                           : add_foreign(walk);
-    if (S_ISREG(status.st_mode) && !is_own)
+    uint64_t stamp = listing_stamp(&status);
+    if (S_ISREG(status.st_mode) && !has_key &&
+        !listing_has_stamp(walk->recorded, name_of(walk), stamp))
         return add_foreign(walk);
     struct listed *file = listing_add(
         walk->out, S_ISREG(status.st_mode) ? LISTED_PLAIN : LISTED_PROTECTED, name_of(walk));
     file->permissions = status.st_mode & 07777;
+    file->stamp = stamp;
     /* A file that cannot be read counts as different. */
     if (has_key && file->kind == LISTED_PLAIN && status.st_size <= VALUE_SIZE_MAX)
         file->value = read_file(folder, part, (size_t)status.st_size, &why);

@@ -74,6 +74,18 @@ bool listing_has_prefix_at(const struct listing *listing, size_t index, struct s
     return index < listing->n && slice_has_prefix(listing->items[index].name, prefix);
 }
 
+uint64_t listing_stamp(const struct stat *status)
+{
+    uint64_t ns = (uint64_t)status->st_mtim.tv_sec * 1000000000 + (uint64_t)status->st_mtim.tv_nsec;
+    return (ns + ((uint64_t)status->st_size << 40)) | UINT64_C(1) << 63;
+}
+
+bool listing_has_stamp(const struct listing *listing, struct slice name, uint64_t stamp)
+{
+    const struct listed *item = listing_find(listing, name);
+    return item != NULL && (item->stamp == stamp || item->former_stamp == stamp);
+}
+
 struct blob *listing_path(const struct listing *listing, struct slice name)
 {
     struct blob *path = blob_new(listing->root->size + name.size);
@@ -109,6 +121,12 @@ static struct slice next_part(struct slice name, size_t *at)
 static bool is_dots(struct slice part)
 {
     return slice_equal(part, slice_text(".")) || slice_equal(part, slice_text(".."));
+}
+
+struct slice listing_folder_of(struct slice name)
+{
+    const char *slash = memrchr(name.data, '/', name.size - 1);
+    return slice_of(name.data, slash == NULL ? 0 : (size_t)(slash + 1 - (const char *)name.data));
 }
 
 bool listing_is_folder(struct slice name)

@@ -7,6 +7,7 @@
 #include <base/slice.h>
 
 #include <limits.h>
+#include <sys/stat.h>
 #include <sys/types.h>
 
 enum { LISTING_NAME_MAX = PATH_MAX - 1, LISTING_PART_MAX = NAME_MAX };
@@ -25,6 +26,9 @@ struct listed {
     struct slice name;  /* A NUL follows it. */
     struct blob *value; /* NULL if it was not read. */
     mode_t permissions; /* Of a file. */
+    /* For a pull, these tell a file from a later one of the same name.  The record has both while
+     * it is open whether the file has been replaced.  0 stands for no file. */
+    uint64_t stamp, former_stamp;
 };
 
 struct listing {
@@ -49,6 +53,11 @@ const struct listed *listing_find(const struct listing *listing, struct slice na
 /* Returns true if there is an item at `index`, and its name begins with `prefix`. */
 bool listing_has_prefix_at(const struct listing *listing, size_t index, struct slice prefix);
 
+/* Returns a number above 0 that changes with the file's size and time of modification. */
+uint64_t listing_stamp(const struct stat *status);
+/* Returns true if `listing` has `name` with this stamp, or with it as the former one. */
+bool listing_has_stamp(const struct listing *listing, struct slice name, uint64_t stamp);
+
 /* Returns the key or the path of `name`.  The caller releases it. */
 struct blob *listing_path(const struct listing *listing, struct slice name);
 /* The same in quotes and shortened, for a message.  The macro's text is valid until the end of the
@@ -59,6 +68,8 @@ const char *listing_quote(const struct listing *listing, struct slice name,
 #define QUOTED_PATH(listing, name) listing_quote(listing, name, (char[LISTING_QUOTED_MAX]){ 0 })
 #define QUOTED_ROOT(listing) QUOTED_PATH(listing, slice_text(""))
 
+/* Returns the folder that contains `name`, with its slash.  It is empty at the top. */
+struct slice listing_folder_of(struct slice name);
 /* Returns true if `name` ends with a slash. */
 bool listing_is_folder(struct slice name);
 /* Returns true if a part of `name` begins with a dot.  "." and ".." are invalid, not hidden. */

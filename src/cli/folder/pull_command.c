@@ -4,6 +4,7 @@
  * the later one has the later keys. */
 #include <base/blob.h>
 #include <base/config/command_line.h>
+#include <base/encoding/text.h>
 #include <base/error_text.h>
 #include <base/os/clock.h>
 #include <base/slice.h>
@@ -66,15 +67,18 @@ static bool sync_new_root(int root)
     return beneath_close(parent, parent >= 0 ? beneath_sync(parent) : syncfs(root) == 0);
 }
 
-static int read_record(struct pull *pull)
+static int read_record(struct pull *pull, bool deletes)
 {
     struct error_text why;
-    if (pull_record_read(&pull->record, pull->root, &why))
+    if (pull_record_read(&pull->record, pull->root, &why) || (pull->record.is_foreign && !deletes))
         return COMMAND_OK;
-    return usage_error("cannot read %s: %s; nothing was changed; if you remove that file, the next "
-                       "pull starts a new record, with the files that have keys",
+    return usage_error("cannot read %s: %s; nothing was changed; %s",
                        QUOTED_PATH(&pull->comparison->files, slice_text(PULL_RECORD_NAME)),
-                       why.text);
+                       why.text,
+                       pull->record.is_foreign
+                           ? "pull as that file's owner, or without --delete"
+                           : "if you remove that file, the next pull starts a new record, with the "
+                             "files that have keys");
 }
 
 /* Unless it `creates` the folder, a missing one is no error. */
@@ -95,7 +99,7 @@ static int open_root(const struct session *session, struct pull *pull, bool crea
         return usage_error("cannot open %s: %s; nothing was changed", QUOTED_ROOT(&c->files), why);
     }
     int status = comparison_only_shows(&session->flags) ? COMMAND_OK : lock_root(session, pull);
-    return status == COMMAND_OK ? read_record(pull) : status;
+    return status == COMMAND_OK ? read_record(pull, session->flags.deletes) : status;
 }
 
 static int read_keys(struct session *session, struct listing *keys)
@@ -150,9 +154,29 @@ static int read_both(struct session *session, struct comparison *c)
 
 /* ---- the command */
 
-/* Names what --delete leaves in the folder.  Never refuses. */
-static bool name_kept(const struct session *session, const struct comparison *c)
+static void name_replaced(const struct comparison *c, const struct pull_record *record)
 {
+    size_t n = 0, last = 0;
+    for (size_t i = 0; i < c->n_puts && !record->is_foreign; i++) {
+        const struct listed *file = c->differences[i].before;
+        if (file != NULL && !listing_has_stamp(&record->own, file->name, file->stamp) &&
+            (file->value == NULL ||
+             !slice_equal(blob_slice(file->value), blob_slice(c->differences[i].after->value)))) {
+            n++;
+            last = i;
+        }
+    }
+    if (n > 0)
+        print_failure("the keys replace %s that no pull of %s has written, such as %s",
+                      COUNTED(n, "file"), QUOTED_ROOT(&c->keys),
+                      QUOTED_PATH(&c->files, c->differences[last].name));
+}
+
+/* Names the foreign files that keys replace, and those that --delete leaves.  Never refuses. */
+static bool name_foreign(const struct session *session, const struct comparison *c)
+{
+    const struct pull *pull = c->ctx;
+    name_replaced(c, &pull->record);
     uint64_t shown = 0;
     uint64_t shown_max = comparison_only_shows(&session->flags) ? c->kept : KEPT_SHOWN_MAX;
     for (size_t i = 0; i < c->files.n && shown < c->kept && shown < shown_max; i++) {
@@ -175,14 +199,14 @@ static int write_files(struct session *session, struct comparison *c)
     int status = pull_write(c, pull->root, &pull->record, session->flags.permissions);
     interruptible_end(session);
     if (status == COMMAND_OK)
-        name_kept(session, c);
+        name_foreign(session, c);
     return status;
 }
 
 int client_pull(struct session *session, int, char **argv)
 {
     struct pull pull = { .root = -1 };
-    const struct direction direction = { false, read_both, name_kept, write_files, &pull };
+    const struct direction direction = { false, read_both, name_foreign, write_files, &pull };
     int status = comparison_run(session, &direction, argv[1], argv[0]);
     if (status != COMMAND_OK && pull.is_new)
         rmdir(argv[1]);

@@ -8,17 +8,21 @@
 #include <base/os/text_file.h>
 #include <base/panic.h>
 #include <cli/folder/beneath.h>
+#include <cli/folder/file_attributes.h>
 #include <cli/folder/folder_read.h>
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { RECORD_LINE_MAX = sizeof "prefix /" + (size_t)3 * KEY_SIZE_MAX };
+enum {
+    RECORD_LINE_MAX = sizeof "prefix /" + (size_t)3 * KEY_SIZE_MAX + sizeof " 0123456789abcdef" * 2
+};
 
 void pull_record_init(struct pull_record *record, struct slice prefix)
 {
@@ -36,7 +40,7 @@ void pull_record_fini(struct pull_record *record)
 
 /* ---- the text */
 
-static void print_line(FILE *out, const char *word, struct slice name)
+static void print_words(FILE *out, const char *word, struct slice name)
 {
     fputs(word, out);
     for (size_t i = 0; i < name.size; i++) {
@@ -46,16 +50,30 @@ static void print_line(FILE *out, const char *word, struct slice name)
         else
             putc_unlocked(byte, out);
     }
+}
+
+static void print_item(FILE *out, const struct listed *item, struct slice prefix,
+                       struct slice *last_prefix)
+{
+    bool is_folder = listing_is_folder(item->name);
+    if (!slice_equal(prefix, *last_prefix)) {
+        print_words(out, "prefix ", prefix);
+        putc_unlocked('\n', out);
+    }
+    *last_prefix = prefix;
+    print_words(out, is_folder ? "folder " : "file ",
+                slice_of(item->name.data, item->name.size - is_folder));
+    if (item->stamp != 0)
+        fprintf(out, " %" PRIx64, item->stamp);
+    if (item->former_stamp != 0)
+        fprintf(out, " %" PRIx64, item->former_stamp);
     putc_unlocked('\n', out);
 }
 
-static void print_name(FILE *out, struct slice name, struct slice prefix, struct slice *last_prefix)
+static bool is_claimed(const struct listed *item)
 {
-    bool is_folder = listing_is_folder(name);
-    if (!slice_equal(prefix, *last_prefix))
-        print_line(out, "prefix ", prefix);
-    *last_prefix = prefix;
-    print_line(out, is_folder ? "folder " : "file ", slice_of(name.data, name.size - is_folder));
+    return item != NULL &&
+           (item->kind == LISTED_FOLDER || (item->kind == LISTED_PLAIN && item->stamp != 0));
 }
 
 static struct blob *text_of(const struct pull_record *record, const struct listing *names)
@@ -66,13 +84,12 @@ static struct blob *text_of(const struct pull_record *record, const struct listi
     FILE *out = open_memstream(&bytes, &size);
     require_memory(out != NULL);
     for (size_t i = 0; i < names->n; i++)
-        if (names->items[i].kind != LISTED_FOREIGN)
-            print_name(out, names->items[i].name, blob_slice(record->own.root), &last_prefix);
+        if (is_claimed(&names->items[i]))
+            print_item(out, &names->items[i], blob_slice(record->own.root), &last_prefix);
     for (size_t i = 0; i < record->others.n; i++) {
         const struct listed *other = &record->others.items[i];
-        const struct listed *taken = listing_find(names, other->name);
-        if (taken == NULL || taken->kind == LISTED_FOREIGN)
-            print_name(out, other->name, blob_slice(other->value), &last_prefix);
+        if (!is_claimed(listing_find(names, other->name)))
+            print_item(out, other, blob_slice(other->value), &last_prefix);
     }
     require_memory(!ferror(out) && fclose(out) == 0);
     struct blob *text = blob_copy(slice_of(bytes, size));
@@ -88,12 +105,11 @@ static const char *read_line(struct pull_record *record, const struct text_file 
 {
     unsigned char bytes[RECORD_LINE_MAX + sizeof "/"];
     struct slice name = slice_of(bytes, 0);
-    char *word = file->line, *rest = strchr(word, ' ');
+    char *stamps = file->line, *word = strsep(&stamps, " "), *text = strsep(&stamps, " ");
     if (!file->has_line_end)
         return "it is cut off";
-    if (rest == NULL || !percent_decode(slice_text(rest + 1), false, bytes, &name.size))
+    if (text == NULL || !percent_decode(slice_text(text), false, bytes, &name.size))
         return "expected a word and a name";
-    *rest = '\0';
     if (strcmp(word, "prefix") == 0) {
         blob_unref(*prefix);
         *prefix = blob_copy(name);
@@ -108,11 +124,14 @@ static const char *read_line(struct pull_record *record, const struct text_file 
     if (is_folder)
         bytes[name.size++] = '/';
     enum listed_kind kind = is_folder ? LISTED_FOLDER : LISTED_PLAIN;
-    if (slice_equal(blob_slice(*prefix), blob_slice(record->own.root)))
-        listing_add(&record->own, kind, name);
-    else
-        listing_add(&record->others, kind, name)->value = blob_ref(*prefix);
-    return NULL;
+    bool is_own = slice_equal(blob_slice(*prefix), blob_slice(record->own.root));
+    struct listed *item = listing_add(is_own ? &record->own : &record->others, kind, name);
+    item->value = is_own ? NULL : blob_ref(*prefix);
+    if (stamps != NULL) {
+        item->stamp = strtoull(stamps, &stamps, 16);
+        item->former_stamp = strtoull(stamps, &stamps, 16);
+    }
+    return is_claimed(item) ? NULL : "the file lacks its stamp";
 }
 
 static bool read_lines(struct pull_record *record, FILE *stream, struct error_text *why)
@@ -130,7 +149,7 @@ static bool read_lines(struct pull_record *record, FILE *stream, struct error_te
     return ok;
 }
 
-static bool check_file(int root, int fd, struct error_text *why)
+static bool check_file(struct pull_record *record, int root, int fd, struct error_text *why)
 {
     struct stat folder, file;
     if (fstat(root, &folder) != 0 || fstat(fd, &file) != 0)
@@ -138,19 +157,19 @@ static bool check_file(int root, int fd, struct error_text *why)
     if (!S_ISREG(file.st_mode))
         return reject(why, "it is not a regular file");
     /* Its author could make us delete files that the sticky bit protects from that author. */
-    if ((folder.st_mode & S_ISVTX) && file.st_uid != geteuid() && file.st_uid != folder.st_uid)
-        return reject(why, "it is another user's in a sticky folder");
-    return true;
+    record->is_foreign =
+        (folder.st_mode & S_ISVTX) && file.st_uid != geteuid() && file.st_uid != folder.st_uid;
+    return !record->is_foreign || reject(why, "it is another user's in a sticky folder");
 }
 
 bool pull_record_read(struct pull_record *record, int root, struct error_text *why)
 {
-    int fd =
-        openat(root, PULL_RECORD_NAME, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    int fd = beneath_open_file(root, PULL_RECORD_NAME);
+    record->is_foreign = fd < 0 && errno == EACCES;
     FILE *stream = fd < 0 ? NULL : fdopen(fd, "r");
     if (stream == NULL)
         return beneath_close(fd, errno == ENOENT || reject(why, "%s", strerror(errno)));
-    bool ok = check_file(root, fd, why) && read_lines(record, stream, why);
+    bool ok = check_file(record, root, fd, why) && read_lines(record, stream, why);
     fclose(stream);
     listing_sort(&record->own);
     listing_sort(&record->others);
@@ -174,6 +193,8 @@ static bool share_with_writers(int root, int fd)
         return fchmod(fd, mode) == 0;
     bool has_group =
         fchown(fd, folder.st_uid, folder.st_gid) == 0 || fchown(fd, (uid_t)-1, folder.st_gid) == 0;
+    if (has_group && file_attributes_let_writers_read(root, fd))
+        return true;
     if (folder.st_mode & S_IWOTH)
         mode |= S_IRGRP | S_IROTH;
     else if (has_group && (folder.st_mode & S_IWGRP))
@@ -208,6 +229,8 @@ static bool replace(int root, const struct blob *text)
 
 bool pull_record_save(struct pull_record *record, int root, const struct listing *names)
 {
+    if (record->is_foreign)
+        return true;
     struct blob *text = text_of(record, names);
     bool is_same = slice_equal(blob_slice(text), blob_slice(record->text));
     if (is_same || !replace(root, text)) {

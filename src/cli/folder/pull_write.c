@@ -53,47 +53,49 @@ static struct slice name_at(const struct writer *w, size_t i)
     return w->comparison->differences[i].name;
 }
 
-/* Returns the folder that contains `name`, with its slash.  It is empty at the top. */
-static struct slice folder_of(struct slice name)
-{
-    const char *slash = memrchr(name.data, '/', name.size - 1);
-    return slice_of(name.data, slash == NULL ? 0 : (size_t)(slash + 1 - (const char *)name.data));
-}
-
 /* ---- the names for the record */
 
-/* Our files are the keys, and the recorded files that are still there.  Our folders are the
- * recorded ones, and those that we are about to create. */
+/* Returns NULL if `name` is not among the names. */
+static struct listed *entry_of(const struct writer *w, struct slice name)
+{
+    return listing_find(&w->names, name) != NULL ? &w->names.items[listing_seek(&w->names, name)]
+                                                 : NULL;
+}
+
+/* Our files are those that equal their keys, and the recorded ones that are still there.  Our
+ * folders are the recorded ones, and those that we are about to create. */
 static void list_names(struct writer *w)
 {
     const struct listing *keys = &w->comparison->keys, *files = &w->comparison->files;
     listing_init(&w->names, blob_slice(keys->root));
     for (size_t i = 0; i < keys->n; i++) {
         struct slice name = keys->items[i].name;
-        listing_add(&w->names, LISTED_PLAIN, name);
-        while ((name = folder_of(name)).size > 0 && listing_seek(keys, name) == i)
+        const struct listed *file = listing_find(files, name);
+        listing_add(&w->names, LISTED_PLAIN, name)->stamp = file != NULL ? file->stamp : 0;
+        while ((name = listing_folder_of(name)).size > 0 && listing_seek(keys, name) == i)
             if (listing_find(files, name) == NULL)
                 listing_add(&w->names, LISTED_FOLDER, name);
     }
     for (size_t i = 0; i < w->record->own.n; i++) {
         const struct listed *own = &w->record->own.items[i], *file = listing_find(files, own->name);
         if (file != NULL && file->kind == own->kind && listing_find(keys, own->name) == NULL)
-            listing_add(&w->names, own->kind, own->name);
+            listing_add(&w->names, own->kind, own->name)->stamp = file->stamp;
     }
     listing_sort(&w->names);
-}
-
-static void drop_name(struct writer *w, struct slice name)
-{
-    if (listing_find(&w->names, name) != NULL)
-        w->names.items[listing_seek(&w->names, name)].kind = LISTED_FOREIGN;
+    for (size_t i = 0; i < w->comparison->n_puts; i++) {
+        struct listed *entry = entry_of(w, name_at(w, i));
+        if (!listing_has_stamp(&w->record->own, entry->name, entry->stamp))
+            entry->stamp = 0;
+    }
 }
 
 static bool remove_name(struct writer *w, struct slice name)
 {
     if (!beneath_remove(w->root, name) && errno != ENOENT)
         return false;
-    drop_name(w, name);
+    struct listed *entry = entry_of(w, name);
+    if (entry != NULL)
+        entry->kind = LISTED_FOREIGN;
     return true;
 }
 
@@ -114,11 +116,6 @@ static int open_nearest(const struct writer *w, struct slice name)
 static int open_staging_folder(const struct writer *w, size_t i)
 {
     return open_nearest(w, slice_of(name_at(w, i).data, w->staged_in[i]));
-}
-
-static int open_to_read(int folder, const char *part)
-{
-    return openat(folder, part, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
 }
 
 /* Each fsync waits for the disk, so for many files it is faster to sync their whole file system. */
@@ -179,7 +176,7 @@ static bool set_attributes(struct writer *w, size_t i, int folder, int fd)
     if (w->comparison->differences[i].before == NULL)
         return fchmod(fd, w->new_permissions) == 0;
     bool has_other_owner = false;
-    int old = open_to_read(folder, (const char *)name_at(w, i).data + w->staged_in[i]);
+    int old = beneath_open_file(folder, (const char *)name_at(w, i).data + w->staged_in[i]);
     if (old < 0)
         return reject(&w->why, "cannot read it, to keep its attributes: %s", strerror(errno));
     bool ok = file_attributes_copy(old, fd, w->given_permissions, &has_other_owner, &w->why);
@@ -198,9 +195,14 @@ static bool stage(struct writer *w, size_t i)
     int fd = folder < 0 ? -1
                         : openat(folder, TEMPORARY_NAME(w, i),
                                  O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, PRIVATE);
+    struct listed *entry = entry_of(w, name_at(w, i));
+    struct stat status;
     w->n_staged += fd >= 0;
+    entry->former_stamp = fd >= 0 ? entry->stamp : 0;
     bool ok = fd >= 0 && descriptors_write_all(fd, value->data, value->size) == value->size &&
-              set_attributes(w, i, folder, fd);
+              set_attributes(w, i, folder, fd) && fstat(fd, &status) == 0;
+    if (ok)
+        entry->stamp = listing_stamp(&status);
     return beneath_close(folder, beneath_close(fd, ok));
 }
 
@@ -210,7 +212,7 @@ static bool sync_staged(struct writer *w, size_t i)
     int folder = open_staging_folder(w, i);
     if (folder < 0 || !syncs_singly(w))
         return beneath_close(folder, folder >= 0 && sync_file_system(w, folder));
-    int fd = open_to_read(folder, TEMPORARY_NAME(w, i));
+    int fd = beneath_open_file(folder, TEMPORARY_NAME(w, i));
     return beneath_close(folder, beneath_close(fd, fd >= 0 && fsync(fd) == 0));
 }
 
@@ -218,7 +220,7 @@ static bool sync_staged(struct writer *w, size_t i)
 static bool make_folders(struct writer *w, size_t i)
 {
     struct slice name = name_at(w, i);
-    if (w->staged_in[i] == folder_of(name).size)
+    if (w->staged_in[i] == listing_folder_of(name).size)
         return true;
     int folder = beneath_open_nearest(w->root, name, w->new_permissions, &(size_t){ 0 });
     return beneath_close(folder, folder >= 0);
@@ -238,15 +240,17 @@ static bool rename_staged(struct writer *w, size_t i)
     int to = from < 0 ? -1 : beneath_open_parent(w->root, name_at(w, i), w->new_permissions, part);
     bool ok = to >= 0 && renameat(from, TEMPORARY_NAME(w, i), to, part) == 0;
     w->n_renamed += ok;
+    if (ok)
+        entry_of(w, name_at(w, i))->former_stamp = 0;
     return beneath_close(from, beneath_close(to, ok));
 }
 
 /* A folder that somebody else has made stays, with the permissions that it was given. */
 static bool remove_emptied_folders(struct writer *w, size_t i)
 {
-    struct slice folder = folder_of(name_at(w, i));
+    struct slice folder = listing_folder_of(name_at(w, i));
     while (listing_find(&w->record->own, folder) != NULL && remove_name(w, folder))
-        folder = folder_of(folder);
+        folder = listing_folder_of(folder);
     return true;
 }
 
@@ -254,7 +258,7 @@ static bool remove_emptied_folders(struct writer *w, size_t i)
 static bool sync_folders(struct writer *w, size_t i)
 {
     for (struct slice name = name_at(w, i); name.size > 0;) {
-        name = folder_of(name);
+        name = listing_folder_of(name);
         if (i > 0 && slice_has_prefix(name_at(w, i - 1), name))
             break;
         int fd = open_nearest(w, name);
@@ -331,10 +335,10 @@ static void take_back(struct writer *w)
     for (size_t i = w->n_renamed; i < w->n_staged; i++) {
         int folder = open_staging_folder(w, i);
         beneath_close(folder, folder >= 0 && unlinkat(folder, TEMPORARY_NAME(w, i), 0) == 0);
+        struct listed *entry = entry_of(w, name_at(w, i));
+        entry->stamp = entry->former_stamp;
+        entry->former_stamp = 0;
     }
-    for (size_t i = w->n_renamed; i < w->comparison->n_puts; i++)
-        if (listing_find(&w->record->own, name_at(w, i)) == NULL)
-            drop_name(w, name_at(w, i));
     for (size_t i = w->names.n; i-- > 0;) {
         const struct listed *own = &w->names.items[i];
         if (own->kind == LISTED_FOLDER && listing_find(&w->comparison->files, own->name) == NULL)

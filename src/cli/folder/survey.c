@@ -36,16 +36,16 @@ void survey_add(struct survey *survey, struct slice name, const struct stat *sta
                                (uint64_t)status->st_ctim.tv_nsec,
                                (uint64_t)status->st_mtim.tv_sec,
                                (uint64_t)status->st_mtim.tv_nsec };
-    listing_add(&survey->stamps, LISTED_PLAIN, name)->value =
-        blob_copy(slice_of(stamp, sizeof stamp));
+    /* A folder's size and times also change with its hidden files. */
+    size_t size = S_ISDIR(status->st_mode) ? 2 * sizeof stamp[0] : sizeof stamp;
+    listing_add(&survey->stamps, LISTED_PLAIN, name)->value = blob_copy(slice_of(stamp, size));
     if (S_ISREG(status->st_mode) && (status->st_mode & S_IXUSR) != 0)
         listing_add(&survey->executables, LISTED_PLAIN, name);
 }
 
 void survey_add_hidden(struct survey *survey, struct slice name)
 {
-    const char *slash = memrchr(name.data, '/', name.size);
-    size_t start = slash != NULL ? (size_t)(slash + 1 - (const char *)name.data) : 0;
+    size_t start = listing_folder_of(name).size;
     struct slice part = slice_of((const char *)name.data + start, name.size - start);
     /* The record of a pull is ours, so nobody misses it among the keys. */
     if (!slice_equal(part, slice_text(PULL_RECORD_NAME)))

@@ -176,7 +176,7 @@ static uint64_t expiry_ms(const struct lock *lock)
     return now_ms + holdfast_lease_left_ms(lock->lease);
 }
 
-static sigset_t awaited_signals(void)
+static sigset_t signals_of_a_holder(void)
 {
     static const int others[] = { SIGCHLD, SIGUSR1, SIGUSR2, SIGTSTP, SIGTTIN, SIGTTOU };
     sigset_t set;
@@ -302,7 +302,7 @@ static int hold(struct session *session, int argc, char **argv)
 {
     uint64_t ttl_ms = session->flags.lock_ttl_ms;
     struct lock lock = { .ttl_ms = ttl_ms != 0 ? ttl_ms : DEFAULT_TTL_MS };
-    lock.signals = awaited_signals();
+    lock.signals = signals_of_a_holder();
     int status = acquire(&lock, session, argv[0]);
     if (status != COMMAND_OK)
         return status;
@@ -393,6 +393,9 @@ int client_lock(struct session *session, int argc, char **argv)
         return usage_error("a lock name must be 1 to %d bytes", LOCK_NAME_MAX);
     if (!shows && session->in_shell)
         return usage_error("lock is not available in the shell, except for: lock show NAME");
+    if (!shows && words_end_with_dashes(flags->words))
+        return usage_error("no command follows --; to hold the lock until a signal arrives, leave "
+                           "out the --");
     if (!shows)
         return hold(session, argc, argv);
     if (flags->wait.given || flags->lock_ttl_ms != 0 || flags->value != NULL)

@@ -49,3 +49,8 @@ void closed_pipe_monitor_end(struct closed_pipe_monitor *monitor)
     pthread_join(monitor->thread, NULL);
     close(monitor->stop_fd);
 }
+
+bool closed_pipe_is_closed(void)
+{
+    return poll(&(struct pollfd){ .fd = STDOUT_FILENO }, 1, 0) > 0;
+}

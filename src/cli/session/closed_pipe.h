@@ -17,5 +17,7 @@ struct closed_pipe_monitor {
  * standard output is a file or a terminal. */
 void closed_pipe_monitor_begin(struct closed_pipe_monitor *monitor);
 void closed_pipe_monitor_end(struct closed_pipe_monitor *monitor);
+/* Returns true if nothing reads standard output any more. */
+bool closed_pipe_is_closed(void);
 
 #endif

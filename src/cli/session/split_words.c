@@ -309,3 +309,9 @@ bool word_is_plain(struct slice bytes)
     }
     return true;
 }
+
+bool words_end_with_dashes(const struct words *words)
+{
+    struct word last = words->at[words->n - 1];
+    return last.form == WORD_BARE && word_is(last, "--");
+}

@@ -46,6 +46,8 @@ void words_fini(struct words *words);
 
 /* Returns true if the line has only this word, in any case and without quotes. */
 bool words_are(const struct words *words, const char *keyword);
+/* Returns true if a "--" is the last word, as when a script's variable for a command is empty. */
+bool words_end_with_dashes(const struct words *words);
 /* Returns the part of a word that begins at `text`, such as an argument or the value of a flag.
  * Text that lies in none of the words, such as a flag's default, counts as a bare word. */
 struct word words_find(const struct words *words, char *text);

@@ -65,7 +65,7 @@ struct invocation {
     const struct subprocess_variable *variables;
 };
 
-static bool has_terminal(void)
+bool subprocess_has_terminal(void)
 {
     int fd = open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd >= 0)
@@ -76,7 +76,7 @@ static bool has_terminal(void)
 [[noreturn]] static void execute(const void *arg)
 {
     const struct invocation *invocation = arg;
-    if (!has_terminal())
+    if (!subprocess_has_terminal())
         setpgid(0, 0);
     subprocess_become(invocation->argv, invocation->variables);
 }
@@ -185,11 +185,9 @@ static bool forward(struct subprocess *command, const siginfo_t *info, pid_t gro
     return false;
 }
 
-static bool has_default_action(pid_t pid, int signal)
+static bool has_signal_in(pid_t pid, int field, int signal)
 {
-    uint64_t others =
-        process_stat(pid, PROCESS_CAUGHT_SIGNALS) | process_stat(pid, PROCESS_IGNORED_SIGNALS);
-    return (others >> (signal - 1) & 1) == 0;
+    return (process_stat(pid, field) >> (signal - 1) & 1) != 0;
 }
 
 static void pass_signal(struct subprocess *command, const siginfo_t *info)
@@ -197,9 +195,9 @@ static void pass_signal(struct subprocess *command, const siginfo_t *info)
     int signal = info->si_signo;
     pid_t pid = running_pid(command), group = pid != 0 ? getpgid(pid) : getpgrp();
     uint64_t now_ms = clock_boot_ms();
-    if (interrupt_is_stop_signal(signal)) {
+    if (interrupt_is_stop_signal(signal) && !has_signal_in(pid, PROCESS_IGNORED_SIGNALS, signal)) {
         command->stop_signal = signal;
-        command->stops_by_default = has_default_action(pid, signal);
+        command->stops_by_default = !has_signal_in(pid, PROCESS_CAUGHT_SIGNALS, signal);
     } else if (signal == SIGCONT) {
         command->stop_signal = 0;
     }

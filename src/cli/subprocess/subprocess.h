@@ -41,13 +41,16 @@ struct subprocess {
     struct process_tree tree;
     sigset_t early;        /* These signals were pending before the command ran. */
     int stop_signal;       /* It has arrived, and this process has not yet stopped for it. */
-    bool stops_by_default; /* The command neither catches nor ignores `stop_signal`. */
+    bool stops_by_default; /* The command does not catch `stop_signal`. */
     struct sent_signal group_interruption;
 };
 
 struct subprocess_variable {
     const char *name, *value;
 };
+
+/* Returns true if this process has a terminal that has not hung up. */
+bool subprocess_has_terminal(void);
 
 /* Starts the command with our environment plus `variables`, which ends with a NULL name.  Its
  * processes get SIGKILL at `deadline_ms`, which may be UINT64_MAX.  Prints an error and returns

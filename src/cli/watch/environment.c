@@ -60,21 +60,24 @@ struct entry {
     char *name, *value;
 };
 
-/* Any letter case counts, because some programs, such as npm, accept any. */
-static bool loads_code(const char *name)
+static bool matches_any(const char *name, const char *const *patterns, size_t n, int flags)
 {
-    for (size_t i = 0; i < sizeof code_loading_names / sizeof code_loading_names[0]; i++)
-        if (fnmatch(code_loading_names[i], name, FNM_CASEFOLD) == 0)
+    for (size_t i = 0; i < n; i++)
+        if (fnmatch(patterns[i], name, flags) == 0)
             return true;
     return false;
 }
 
+/* Any letter case counts, because some programs, such as npm, accept any. */
+static bool loads_code(const char *name)
+{
+    return matches_any(name, code_loading_names,
+                       sizeof code_loading_names / sizeof code_loading_names[0], FNM_CASEFOLD);
+}
+
 static bool is_ambient(const char *name)
 {
-    for (size_t i = 0; i < sizeof ambient_names / sizeof ambient_names[0]; i++)
-        if (fnmatch(ambient_names[i], name, 0) == 0)
-            return true;
-    return false;
+    return matches_any(name, ambient_names, sizeof ambient_names / sizeof ambient_names[0], 0);
 }
 
 static char *quoted(struct holdfast_bytes key)

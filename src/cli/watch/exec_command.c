@@ -140,9 +140,12 @@ static void run_until_change(struct trigger *trigger, struct reading *reading, c
     }
     if (has_changed)
         print_failure("the keys have changed; restarting %s", SHELL_WORD(argv[0]));
+    bool had_terminal = subprocess_has_terminal();
     subprocess_stop(&command, clock_boot_ms() + KILL_GRACE_MS);
     pass_signals(&command, 0); /* A request to exit may have come just before the end. */
-    if (command.is_asked_to_exit)
+    /* The next command would never learn of the hang-up. */
+    bool has_hung_up = had_terminal && !subprocess_has_terminal() && interrupt_is_heeded(SIGHUP);
+    if (command.is_asked_to_exit || has_hung_up)
         exit_with(&command);
     subprocess_fini(&command);
     environment_fini(&current);

@@ -5,6 +5,7 @@
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
 #include <base/os/clock.h>
+#include <cli/session/closed_pipe.h>
 #include <cli/session/interrupt.h>
 #include <cli/subprocess/subprocess.h>
 #include <cli/watch/lasting_watch.h>
@@ -81,7 +82,8 @@ void watch_runs(struct session *session, const struct holdfast_watch *watch, cha
     for (bool is_first = true;; is_first = false) {
         trigger_await(&trigger);
         int status = run_once(argv);
-        if (is_first && (status == SUBPROCESS_CANNOT_RUN || status == SUBPROCESS_NOT_FOUND))
+        bool cannot_start = status == SUBPROCESS_CANNOT_RUN || status == SUBPROCESS_NOT_FOUND;
+        if ((is_first && cannot_start) || (status == 128 + SIGPIPE && closed_pipe_is_closed()))
             trigger_exit(status);
         if (status == 0)
             trigger_succeeded(&trigger);

@@ -133,6 +133,8 @@ class CopyOnWrite(unittest.TestCase):
                     os.posix_fallocate(ballast.fileno(), os.fstat(ballast.fileno()).st_size, MIB)
             self.node.start().cluster.wait_leader()
             self.delete("gone")
+            for store in "log", "state":
+                self.assertGreaterEqual(os.path.getsize(f"{self.node.data}/{store}/ballast"), 3 * MIB, store)
 
     def test_the_ballast_is_released_although_btrfs_refuses_to_shorten_it(self):
         with self.node_on("btrfs", "visible"):

@@ -135,7 +135,8 @@ static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
 
 /* Under a quota that it cannot see, the state may have taken the blocks that the log's ballast has
  * released.  Without them the log could store no delete.  So if this ballast is below its minimum,
- * this function frees a piece of what the state's has above it, and returns true. */
+ * this function frees a piece of what the state's has above it, and returns true.  A write that
+ * was admitted for those blocks may then have to wait, as it may under such a quota anyway. */
 static bool reclaim_from_state(const struct copy_on_write *blocks, MDB_env *env)
 {
     char state[ENV_PATH_MAX];
