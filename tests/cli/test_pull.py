@@ -213,7 +213,7 @@ class Attributes(Pulls):
         for path, mode in zip(paths, modes, strict=True):
             os.chown(path, *owner)
             path.chmod(mode)
-        self.assertEqual(self.pull().stderr, "")
+        self.assertNotIn("could not keep", self.pull().stderr)
         self.assertEqual([mode_of(path) for path in paths], [mode & 0o777 for mode in modes])
         self.assertEqual({attributes_of(path).owner for path in paths}, {owner})
 

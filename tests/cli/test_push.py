@@ -129,8 +129,9 @@ class Output(Folders):
         self.assertEqual((json.loads(ran.stdout)["hidden"], ran.stderr, self.keys()), (0, "", {"a": b""}))
 
     def test_a_preview_shows_values_only_on_a_terminal_or_with_diff(self) -> None:
+        self.put({"password": b"saved\n"})
+        self.command("pull", self.prefix, self.source)
         self.put({"password": b"stored\n"})
-        fill(self.source, {"password": b"saved\n"})
         for words in ("push", str(self.source), self.prefix), ("pull", self.prefix, str(self.source)):
             for flag in "--dry-run", "--check":
                 ran = self.command(*words, flag, status=None)

@@ -91,7 +91,7 @@ static void list_names(struct writer *w)
 
 static bool remove_name(struct writer *w, struct slice name)
 {
-    if (!beneath_remove(w->root, name) && errno != ENOENT)
+    if (!beneath_remove(w->root, name) && errno != ENOENT && errno != ENOTDIR)
         return false;
     struct listed *entry = entry_of(w, name);
     if (entry != NULL)

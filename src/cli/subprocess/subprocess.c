@@ -185,7 +185,7 @@ static bool forward(struct subprocess *command, const siginfo_t *info, pid_t gro
     return false;
 }
 
-static bool has_signal_in(pid_t pid, int field, int signal)
+static bool has_signal_in(pid_t pid, enum process_field field, int signal)
 {
     return (process_stat(pid, field) >> (signal - 1) & 1) != 0;
 }
