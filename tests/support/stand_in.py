@@ -20,6 +20,9 @@ def serving(port: int, answer: Callable[[BaseHTTPRequestHandler], object]) -> It
         def do_POST(self) -> None:
             self.do_GET()
 
+        def do_DELETE(self) -> None:
+            self.do_GET()
+
     with ThreadingHTTPServer(("127.0.0.1", port), Handler) as server:
         threading.Thread(target=server.serve_forever, args=(0.02,)).start()
         try:

@@ -19,6 +19,7 @@
 #include <base/os/descriptors.h>
 #include <base/slice.h>
 #include <cli/commands.h>
+#include <cli/keys/lock_once.h>
 #include <cli/session/client_flags.h>
 #include <cli/session/interrupt.h>
 #include <cli/session/output.h>
@@ -95,48 +96,56 @@ static void on_retry(void *arg, const char *why)
 
 static int fail_held(struct session *session, struct holdfast_result *result)
 {
-    char holder[TABLE_CELL_MAX], hint[TABLE_CELL_MAX + 64] = "allow more time with --wait";
+    char holder[TABLE_CELL_MAX], hint[TABLE_CELL_MAX + 128];
+    const char *advice = session->flags.once_ms != 0
+                             ? "the job is skipped; see whether an earlier run hangs"
+                             : "allow more time with --wait";
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
     client_cell(tree_get(json, "error"), "holder", holder);
     cJSON_Delete(json);
-    if (holder[0] != '\0')
-        snprintf(hint, sizeof hint, "the holder is \"%s\"; allow more time with --wait", holder);
-    return client_fail_with(session, result, hint);
+    snprintf(hint, sizeof hint, "the holder is \"%s\"; %s", holder, advice);
+    return client_fail_with(session, result, holder[0] != '\0' ? hint : advice);
 }
 
 /* Waits for the lock.  Returns COMMAND_OK, or prints an error and returns the exit status.  If a
  * signal interrupts the wait, the process exits.  On return, the signals in `lock->signals` are
- * blocked, so that the caller can wait for them. */
+ * blocked, so that the caller can wait for them.  If the marker of --once exists, the status is
+ * COMMAND_OK too, but `lock->lease` stays NULL. */
 static int acquire(struct lock *lock, struct session *session, const char *name)
 {
     const struct client_flags *flags = &session->flags;
     struct holdfast_lease_options options = HOLDFAST_LEASE_OPTIONS_INIT;
+    bool is_once = flags->once_ms != 0;
+    int status = COMMAND_OK;
     char host[100] = "", default_holder[128];
     gethostname(host, sizeof host - 1);
     snprintf(default_holder, sizeof default_holder, "%s:%ld", host, (long)getpid());
     options.ttl_ms = lock->ttl_ms;
     options.limit = flags->limit;
-    options.wait_ms = flags->wait.given ? flags->wait.ms : HOLDFAST_WAIT_FOREVER;
+    options.wait_ms = flags->wait.given || is_once ? flags->wait.ms : HOLDFAST_WAIT_FOREVER;
     options.value = holdfast_text(flags->value != NULL ? flags->value : default_holder);
     options.lost = on_lock_lost;
     options.arg = lock;
     options.cancelled = interrupt_is_cancelled;
     options.retrying = on_retry;
     options.waiting = flags->wait.given ? NULL : on_waiting;
-    lock->outlasts_outages = flags->wait.given;
+    lock->outlasts_outages = flags->wait.given && !is_once;
     interrupt_catch(interrupt_cancel);
     struct holdfast_result *result =
-        holdfast_lock(session->db, holdfast_text(name), &options, &lock->lease);
+        is_once ? lock_once_acquire(session, name, &options, &lock->lease, &status)
+                : holdfast_lock(session->db, holdfast_text(name), &options, &lock->lease);
     sigprocmask(SIG_BLOCK, &lock->signals, NULL);
     interrupt_restore();
     if (interrupt_cancelled_by() != 0) {
         holdfast_result_free(holdfast_lease_close(lock->lease));
         interrupt_exit(interrupt_cancelled_by());
     }
+    if (result == NULL)
+        return status;
     if (result->error == HOLDFAST_CONDITION_FAILED)
         return fail_held(session, result);
     if (result->error != HOLDFAST_OK) {
-        int status = client_fail(session, result);
+        status = client_fail(session, result);
         return status == COMMAND_UNKNOWN && !lock->outlasts_outages ? COMMAND_NO_CLUSTER : status;
     }
     snprintf(lock->token, sizeof lock->token, "%llu",
@@ -194,6 +203,12 @@ static bool await_signal(const struct lock *lock)
     const struct timespec timeout = { 0, CHECK_MS * 1000000L };
     int signal = sigtimedwait(&lock->signals, NULL, &timeout);
     return signal > 0 && signal != SIGCHLD && !interrupt_is_stop_signal(signal);
+}
+
+static bool is_lost_or_signalled(void *arg)
+{
+    const struct lock *lock = arg;
+    return await_signal(lock) || lock->lost;
 }
 
 /* Holds the lock until it is lost or a signal arrives. */
@@ -255,6 +270,8 @@ static int run_command(struct lock *lock, char **argv)
         { NULL, NULL },
     };
     struct subprocess command;
+    if (lock->lost)
+        exit_lost(lock);
     if (!subprocess_start(&command, argv, variables, expiry_ms(lock)))
         return SUBPROCESS_CANNOT_RUN;
     await_command(lock, &command);
@@ -304,9 +321,11 @@ static int hold(struct session *session, int argc, char **argv)
     struct lock lock = { .ttl_ms = ttl_ms != 0 ? ttl_ms : DEFAULT_TTL_MS };
     lock.signals = signals_of_a_holder();
     int status = acquire(&lock, session, argv[0]);
-    if (status != COMMAND_OK)
+    if (lock.lease == NULL)
         return status;
-    status = argc == 1 ? hold_until_signal(&lock) : run_command(&lock, argv + 1);
+    if (session->flags.once_ms == 0 ||
+        lock_once_mark(session, argv[0], lock.lease, is_lost_or_signalled, &lock, &status))
+        status = argc == 1 ? hold_until_signal(&lock) : run_command(&lock, argv + 1);
     if (argc == 1 && lock.lost)
         exit_lost(&lock);
     /* A command has done its work all the same, and another status could make a script repeat it.
@@ -396,6 +415,12 @@ int client_lock(struct session *session, int argc, char **argv)
     if (!shows && words_end_with_dashes(flags->words))
         return usage_error("no command follows --; to hold the lock until a signal arrives, leave "
                            "out the --");
+    if (flags->once_ms != 0 && (shows || argc == 1))
+        return usage_error(
+            "--once needs a command, as in: holdfast lock nightly --once=1m -- ./report");
+    if (flags->once_ms != 0 && (flags->wait.ms != 0 || flags->limit > 1))
+        return usage_error("--once runs the command on one machine, and only if the lock is free; "
+                           "leave out --wait and --limit");
     if (!shows)
         return hold(session, argc, argv);
     if (flags->wait.given || flags->lock_ttl_ms != 0 || flags->value != NULL)

@@ -78,6 +78,7 @@ struct client_flags {
     uint64_t role_rate, role_bytes; /* The limits for `role set`, or 0. */
     uint64_t ttl_ms;
     uint64_t lock_ttl_ms;
+    uint64_t once_ms; /* The time to live of the marker of `lock --once`, or 0. */
     struct optional_duration wait;
     const char *value; /* The text that `lock` shows to other clients as the holder. */
     uint64_t run;      /* The run of a continuous backup to read, or 0. */
