@@ -203,6 +203,10 @@ def lock(test, recipe):
     if recipe.extension == ".py":
         assert_shows(shown, recipe.run_commands("bash fence.sh"))  # start() turns this into python3 fence.py
 
+    (crontab,) = recipe.page.commands("Cron")
+    job = crontab.splitlines()[-1].split(maxsplit=5)[-1].replace("./report", "echo reported")
+    test.assertEqual([recipe.run_commands(job) for _ in range(3)], ["reported", "", ""])
+
 
 def semaphore(test, recipe):
     commands, shown = recipe.try_it()
@@ -287,6 +291,19 @@ def job_queue(test, recipe):
     )
     test.assertEqual([item.text for item in recipe.db.list("failed/")], ["poison", "broken"])
     test.assertEqual(recipe.db.count("claims/") + recipe.db.count("attempts/"), 0)
+    worker.press_ctrl_c()
+    worker.wait_end()
+
+    commands = [recipe.page.commands(heading)[0] for heading in ("Priorities", "Delay a job", "See the backlog")]
+    assert_shows(*recipe.page.outputs("See the backlog"), recipe.run_commands("".join(commands)))
+    worker = recipe.start("bash worker.sh").finish_work()
+    worker.prints("done: send newsletter")
+    end_delay(0, 3600)
+    worker.prints("done: remind ann")
+    test.assertEqual(
+        [line.removeprefix("done: ") for line in worker.lines if line.startswith("done: ")],
+        ["reset password", "send newsletter", "remind ann"],
+    )
     worker.press_ctrl_c()
 
 
