@@ -184,6 +184,31 @@ tests:
           - { labels: '{alertname="HoldfastCertificateExpiring",instance="a"}', value: 1 }
           - { labels: '{alertname="HoldfastCertificateExpired",instance="a"}', value: 1 }
   - interval: 1m
+    input_series: # app ends unused, and ci is sent after its end; the node restarts; b's scraper may not know the names
+      - { series: 'holdfast_token_expiry_timestamp_seconds{job="holdfast",instance="a",identity="app"}', values: "600x19 stale _x4 600x9 stale" }
+      - { series: 'holdfast_token_refused_timestamp_seconds{job="holdfast",instance="a",identity="app"}', values: "0x19 stale _x4 0x9 stale" }
+      - { series: 'holdfast_token_expiry_timestamp_seconds{job="holdfast",instance="a",identity="ci"}', values: "_x9 60x9 stale" }
+      - { series: 'holdfast_token_refused_timestamp_seconds{job="holdfast",instance="a",identity="ci"}', values: "_x9 500x9 stale" }
+      - { series: 'holdfast_token_expiry_timestamp_seconds{job="holdfast",instance="b"}', values: "600x1 stale" }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: HoldfastTokenExpiring
+        exp_alerts:
+          - &app
+            exp_labels: { severity: warning, job: holdfast, identity: app }
+            exp_annotations: { summary: "The token app ends within a week, or has ended." }
+          - exp_labels: { severity: warning, job: holdfast }
+            exp_annotations: { summary: "The token that holdfast doctor names ends within a week, or has ended." }
+      - { eval_time: 5m, alertname: HoldfastTokenExpiredInUse, exp_alerts: [] }
+      - { eval_time: 23m, alertname: HoldfastTokenExpiring, exp_alerts: [*app] }
+      - eval_time: 1h
+        alertname: HoldfastTokenExpiredInUse
+        exp_alerts:
+          - exp_labels: { severity: warning, job: holdfast, identity: ci }
+            exp_annotations: { summary: "The token ci has expired, and is still sent." }
+      - { eval_time: 1h, alertname: HoldfastTokenExpiring, exp_alerts: [] }
+      - { eval_time: 90m, alertname: HoldfastTokenExpiredInUse, exp_alerts: [] }
+  - interval: 1m
     input_series: # the disks of a and b fill up, and b dies; c had its alarm only earlier; w is a witness
       - { series: 'holdfast_state_free_bytes{job="holdfast",instance="a"}', values: "1e9-1e8x9 4096x120" }
       - { series: 'up{job="holdfast",instance="b"}', values: "1x9 0x120" }

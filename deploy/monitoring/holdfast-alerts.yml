@@ -128,6 +128,21 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A certificate of {{ $labels.instance }} has expired: connections to it fail."
+      # A token that was created for more than 14 days ends within a week, or has ended in the last week. Give its clients
+      # a new one, and run `holdfast token delete`. If the label identity is empty, `holdfast doctor` names the token.
+      - alert: HoldfastTokenExpiring
+        expr: min by (namespace, job, identity) (last_over_time(holdfast_token_expiry_timestamp_seconds[15m])
+          unless last_over_time(holdfast_token_refused_timestamp_seconds[15m]) > 0)
+        labels: { severity: warning }
+        annotations:
+          summary: 'The token {{ or $labels.identity "that holdfast doctor names" }} ends within a week, or has ended.'
+      # Within the last day, a client has sent a token that had expired, and was refused. Give it a new one, and run
+      # `holdfast token delete`. The alert ends an hour later.
+      - alert: HoldfastTokenExpiredInUse
+        expr: max by (namespace, job, identity) (max_over_time(holdfast_token_refused_timestamp_seconds[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'The token {{ or $labels.identity "that holdfast doctor names" }} has expired, and is still sent.'
       # Within the last day, a node replaced its damaged state with another's. No data was lost. Read its log, check its
       # disk and memory, and replace it if the damage recurs.
       - alert: HoldfastStateRepaired

@@ -6,6 +6,7 @@
 #include <admission/admission.h>
 
 #include <admission/audit_writer.h>
+#include <admission/audited_prefixes.h>
 #include <admission/client_rates.h>
 #include <admission/credential.h>
 #include <admission/new_credentials.h>
@@ -44,6 +45,7 @@ struct admission {
     /* `root_tokens` is NULL without a root token file, and `audit` is NULL without an audit log. */
     struct root_tokens *root_tokens;
     struct audit *audit;
+    struct audited_prefixes *_Atomic audited_prefixes;
     struct client_rates *rates;
     _Atomic uint64_t identity_limits[AUTH_RATES];
     /* `failures` limits the rate of failed authentications.  `refusals` limits how often a client's
@@ -92,6 +94,7 @@ bool admission_open(const struct admission_config *config, struct admission **ou
     if (ok && given(config->audit_log))
         ok = audit_open(config->audit_log, &admission->audit, why);
     if (ok) {
+        admission_set_audited_prefixes(admission, config);
         *out = admission;
         return true;
     }
@@ -114,6 +117,7 @@ void admission_close(struct admission *admission)
         return;
     root_tokens_close(admission->root_tokens);
     audit_close(admission->audit);
+    audited_prefixes_free(admission->audited_prefixes);
     client_rates_free(admission->rates);
     rate_limiter_free(admission->failures);
     rate_limiter_free(admission->refusals);
@@ -134,6 +138,14 @@ void admission_set_limits(struct admission *admission, const struct admission_co
     client_rates_set_flags(admission->rates, shared, each);
     for (enum auth_rate rate = 0; rate < AUTH_RATES; rate++)
         admission->identity_limits[rate] = each[rate];
+}
+
+void admission_set_audited_prefixes(struct admission *admission,
+                                    const struct admission_config *config)
+{
+    bool audits_reads = admission->audit != NULL && given(config->audit_reads);
+    admission->audited_prefixes = audited_prefixes_replace(admission->audited_prefixes,
+                                                           audits_reads ? config->audit_reads : "");
 }
 
 uint64_t admission_identity_limit(const struct admission *admission, enum auth_rate rate)
@@ -554,6 +566,11 @@ bool admission_may_log_in(struct admission *admission, uint64_t login_key, uint6
 bool admission_has_audit(const struct admission *admission)
 {
     return admission->audit != NULL;
+}
+
+const struct audited_prefixes *admission_audited_prefixes(const struct admission *admission)
+{
+    return admission->audited_prefixes;
 }
 
 void admission_audit(struct admission *admission, struct slice line)

@@ -23,6 +23,7 @@ struct admission_config {
     uint64_t login_ttl_ms;
     /* The path of the audit log.  With NULL or "", no audit log is written. */
     const char *audit_log;
+    const char *audit_reads; /* The value of --audit-reads, or NULL. */
     /* The requests and the bytes per second that all clients together may use.  0 means
      * unlimited. */
     uint64_t request_rate, request_bytes;
@@ -32,6 +33,7 @@ struct admission_config {
 };
 
 struct admission;
+struct audited_prefixes;
 struct client_rates;
 
 /* Creates the module's state in *out.  If the root token file or the audit log cannot be used,
@@ -49,6 +51,9 @@ void admission_close(struct admission *admission);
 bool admission_reload(struct admission *admission, struct error_text *why);
 /* Applies the four rate limits in `config`, and ignores its other fields. */
 void admission_set_limits(struct admission *admission, const struct admission_config *config);
+/* Applies `config->audit_reads`, if there is an audit log.  Only one thread may call this. */
+void admission_set_audited_prefixes(struct admission *admission,
+                                    const struct admission_config *config);
 /* Returns the present --identity-rate or --identity-bytes. */
 uint64_t admission_identity_limit(const struct admission *admission, enum auth_rate rate);
 
@@ -174,6 +179,9 @@ bool admission_may_log_in(struct admission *admission, uint64_t login_key, uint6
 /* ---- the audit log */
 
 bool admission_has_audit(const struct admission *admission);
+/* Returns the present --audit-reads, which stays valid until admission_close.  The list is empty
+ * if there is no audit log. */
+const struct audited_prefixes *admission_audited_prefixes(const struct admission *admission);
 /* Queues one line of JSON for the audit log.  `line` must include its line feed.  The function
  * never waits for the disk.  If the queue is full, the line is dropped, and the node's ordinary log
  * reports the loss. */

@@ -10,6 +10,7 @@
 #include <admission/credential.h>
 
 #include <admission/new_credentials.h>
+#include <auth/token_expiry.h>
 #include <base/encoding/base64.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
@@ -114,10 +115,10 @@ uint64_t own_lease_id(void)
     return (random_id() & ~sequence_mask) | ((sequence << OWN_LEASE_RANDOM_BITS) & sequence_mask);
 }
 
-void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1])
+void token_make(struct auth_token *token, uint64_t ttl_ms, char text[TOKEN_TEXT_SIZE + 1])
 {
     unsigned char secret[SECRET_BYTES];
-    token->id = random_id();
+    token->id = token_id_for(random_id(), ttl_ms);
     random_bytes(secret, sizeof secret);
     snprintf(text, TOKEN_TEXT_SIZE + 1, "hf_%016" PRIx64 "_", token->id);
     size_t size = base64_encode(BASE64_URL, slice_of(secret, SECRET_BYTES), text + SECRET_AT);

@@ -18,9 +18,9 @@ uint64_t random_id(void);
 uint64_t own_lease_id(void);
 /* token_make creates a token with a random id and secret, and fills in token->id and token->digest.
  * `text` receives the string that clients send to authenticate.  That string is shown to the user
- * once, and is stored nowhere. */
+ * once, and is stored nowhere.  `ttl_ms` is its time to live, or 0 (token_expiry.h). */
 enum { TOKEN_TEXT_SIZE = 63 }; /* A token has the form hf_ID_SECRET. */
-void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1]);
+void token_make(struct auth_token *token, uint64_t ttl_ms, char text[TOKEN_TEXT_SIZE + 1]);
 
 /* ---- passwords
  *

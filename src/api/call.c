@@ -15,6 +15,7 @@
 #include <api/made_revision.h>
 #include <api/monitoring/call_accounting.h>
 #include <api/monitoring/trace_spans.h>
+#include <api/security/audit_line.h>
 #include <auth/auth.h>
 #include <base/arithmetic.h>
 #include <base/budget.h>
@@ -393,8 +394,10 @@ static void on_returned(struct call *call)
     if (call->op.err == ERR_OVERLOADED && !call->op.cancelled)
         name_full_queue(call);
     struct admission *admission = call->worker->api->config.admission;
-    if (admission != NULL && admission_has_audit(admission))
+    if (admission != NULL && admission_has_audit(admission)) {
         call->made_revision = max_u64(call->made_revision, made_revision_of(&call->op));
+        audit_completed_op(call);
+    }
     /* The time that a client has asked to wait is not latency, and does not make a request slow. */
     if (op_waits_for_condition(&call->op))
         call->started_us += call->op.write.waited_us;
@@ -770,13 +773,6 @@ void call_close_backup(struct worker *worker, uint64_t id)
     struct call *call = call_new(worker, NULL);
     call_prepare(call, OP_BACKUP_CLOSE)->backup_close.id = id;
     call_submit_op(call, call_end);
-}
-
-struct slice call_path_rest(const struct call *call)
-{
-    struct slice path = http_request_path(call->http);
-    size_t skip = strlen(call->route->path);
-    return slice_of((const char *)path.data + skip, path.size - skip);
 }
 
 bool path_strip_suffix(struct slice *rest, const char *suffix)

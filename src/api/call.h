@@ -34,6 +34,8 @@
 #include <wire/command/command_idempotency.h>
 #include <wire/member_change.h>
 
+#include <string.h>
+
 /* What a client must prove before a route's handler runs.  request_checks.c enforces it. */
 enum route_needs {
     /* The route is a health probe, which needs no credential and has no rate limit. */
@@ -197,6 +199,8 @@ struct call {
     /* True if the call was written to the audit log before its response, so that it must not be
      * logged again. */
     bool is_audited;
+    /* Whether the call has read a prefix of --audit-reads, and whether its line is written. */
+    enum { AUDITED_READ_NONE, AUDITED_READ_DUE, AUDITED_READ_LOGGED } audited_read;
     bool is_over_limit; /* True if a rate limit has refused the request. */
     /* The limit that has refused the request, or a message of its stream.  Empty if none has. */
     struct limit_name limit;
@@ -368,7 +372,12 @@ void call_continue(struct call *call);
  * still give a useful answer if the leader does not reply. */
 void call_use_short_timeout(struct call *call);
 /* Returns the part of the request's path after the route's prefix: "a/b" for /kv/a/b. */
-struct slice call_path_rest(const struct call *call);
+static inline struct slice call_path_rest(const struct call *call)
+{
+    struct slice path = http_request_path(call->http);
+    size_t skip = strlen(call->route->path);
+    return slice_of((const char *)path.data + skip, path.size - skip);
+}
 /* Removes `suffix` from the end of *rest.  Returns false if *rest does not end with `suffix`. */
 bool path_strip_suffix(struct slice *rest, const char *suffix);
 /* call_to_main passes `call` from the worker's thread to the main (node's) thread, and runs `next`

@@ -15,6 +15,7 @@
 
 #include <auth/auth.h>
 #include <auth/stance.h>
+#include <auth/token_expiry.h>
 #include <base/err.h>
 #include <base/error_text.h>
 #include <base/histogram.h>
@@ -506,6 +507,8 @@ struct node_cluster {
     uint32_t n_log_terms;
     /* The latest terms in this node's log, each with its first index, newest first. */
     struct raft_term_range log_terms[NODE_LOG_TERMS_MAX];
+    bool may_operate; /* True if the client may see the names of identities and prefixes. */
+    struct token_warnings tokens;
 };
 /* Returns the raft address of another node, member or not, or NULL if that node is unknown. */
 const char *node_address(const struct node *node, raft_id id);

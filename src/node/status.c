@@ -328,6 +328,9 @@ void status_complete(struct node *node, struct op *op)
         op->cluster->knows_first = statemachine_first_configuration(node->sm, &op->cluster->first);
         op->cluster->n_transfers = list_transfers(node, op->cluster->transfers);
         op->cluster->n_log_terms = newest_log_terms(node->raft, op->cluster->log_terms);
+        op->cluster->may_operate = op->err != ERR_UNAUTHENTICATED && access_may_operate(node, op);
+        statemachine_token_warnings(node->sm, cluster_clock_now(node), op->cluster->may_operate,
+                                    &op->cluster->tokens);
     }
     if (op->stats != NULL)
         node_stats(node, op->stats);

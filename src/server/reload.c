@@ -46,6 +46,7 @@ struct admission_config server_admission_config(const struct options *options)
                                       .root_token_file = options->root_token_file,
                                       .login_ttl_ms = options->auth_token_ttl_ms,
                                       .audit_log = options->audit_log,
+                                      .audit_reads = options->audit_reads,
                                       .request_rate = options->request_rate,
                                       .request_bytes = options->request_bytes,
                                       .identity_rate = options->identity_rate,
@@ -82,6 +83,7 @@ static void apply(struct process *process)
     api_reconfigure(process->api, &api);
     const struct admission_config admission = server_admission_config(options);
     admission_set_limits(process->admission, &admission);
+    admission_set_audited_prefixes(process->admission, &admission);
 }
 
 /* Compares the newly read options, `fresh`, with process->options, and lists the names of the

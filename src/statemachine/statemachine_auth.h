@@ -11,6 +11,7 @@
 
 #include <auth/auth.h>
 #include <auth/permission_checks.h>
+#include <auth/token_expiry.h>
 #include <base/blob.h>
 #include <base/slice.h>
 #include <wire/command/command.h>
@@ -36,6 +37,14 @@ struct auth_identity {
  * unknown or expired, or if the secret is wrong.  *out is valid until the next entry is applied. */
 bool statemachine_identify(const struct statemachine *sm, const struct credential *credential,
                            struct auth_identity *out);
+/* Call when statemachine_identify has refused a new request.  If that is only because the token has
+ * expired, remembers `now_ms` for its warning.  That time is neither stored nor replicated. */
+void statemachine_note_refusal(struct statemachine *sm, const struct credential *credential,
+                               uint64_t now_ms);
+/* Lists the tokens that are still sent after their end, and then the others that are near it
+ * (token_expiry.h).  Within each group, the earliest end comes first. */
+void statemachine_token_warnings(const struct statemachine *sm, uint64_t now_ms, bool with_names,
+                                 struct token_warnings *out);
 /* Returns the token with this id, or NULL.  The pointer is valid until the next entry is
  * applied. */
 const struct auth_token *statemachine_token(const struct statemachine *sm, uint64_t id);

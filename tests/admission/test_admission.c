@@ -163,8 +163,8 @@ TEST(a_new_token_is_recognised_by_its_text)
     struct auth_token token = { 0 }, other = { 0 };
     char text[TOKEN_TEXT_SIZE + 1], second[TOKEN_TEXT_SIZE + 1];
     struct credential credential = { 0 };
-    token_make(&token, text);
-    token_make(&other, second);
+    token_make(&token, 0, text);
+    token_make(&other, 0, second);
     ck_assert_str_ne(text, second);
     ck_assert(credential_is_token(slice_text(text), &credential));
     ck_assert(credential.id == token.id);
@@ -231,7 +231,7 @@ TEST(a_bad_root_token_file_is_refused_with_a_hint)
     struct admission *admission;
     struct auth_token token = { 0 };
     char text[TOKEN_TEXT_SIZE + 1];
-    token_make(&token, text);
+    token_make(&token, 0, text);
     const struct {
         const char *text, *help;
     } cases[] = { { "", "holdfast keygen" },
@@ -314,7 +314,7 @@ TEST(an_unknown_token_is_rate_limited_by_client_address)
     char text[TOKEN_TEXT_SIZE + 1];
     ck_assert(admission_open(&(struct admission_config){ .identity_rate = 1 }, &admission, &why));
     uint64_t address = sender_at(admission, "10.0.0.1");
-    token_make(&token, text);
+    token_make(&token, 0, text);
     ck_assert(credential_is_token(slice_text(text), &verified));
     ck_assert(admission_client_key(admission, &verified, address) == address);
     admission_set_verified(admission, &verified, true);
@@ -322,7 +322,7 @@ TEST(an_unknown_token_is_rate_limited_by_client_address)
     ck_assert(own != address);
     ck_assert(own == admission_client_key(admission, &verified, sender_at(admission, "10.0.0.2")));
     for (int i = 0; i < 50000; i++) { /* and evicts no other client */
-        token_make(&invented, text);
+        token_make(&invented, 0, text);
         ck_assert(credential_is_token(slice_text(text), &unknown));
         admission_set_verified(admission, &unknown, false);
         ck_assert(admission_client_key(admission, &unknown, address) == address);

@@ -445,7 +445,8 @@ class Recipes(unittest.TestCase):
 
     def test_each_page_has_a_scenario_and_each_program_has_a_tested_language(self):
         pages = {os.path.basename(path).removesuffix(".md") for path in glob.glob(f"{TOP}/docs/recipes/*.md")}
-        self.assertEqual(pages, {"index", "configuration", *SCENARIOS})  # see test_configuration_recipe.py
+        # See test_configuration_recipe.py, and test_audit_reads.py for the secrets.
+        self.assertEqual(pages, {"index", "configuration", "secrets", *SCENARIOS})
         self.assertEqual(Page("docs/recipes/index.md").blocks, [])
         for name in SCENARIOS:
             files = filter(None, (file_name(block.text) for block in Page(f"docs/recipes/{name}.md").blocks))

@@ -167,7 +167,13 @@ def reloaded_list(flags: list[Flag]) -> str:
 # ---- Metrics and alerts
 
 # The functions of prometheus.c that take a name and a help text.  `begin` also takes the type.
-WRITERS = {"begin": None, "put_gauge": "gauge", "put_by_member": "gauge", "put_by_identity": "counter"}
+WRITERS = {
+    "begin": None,
+    "put_gauge": "gauge",
+    "put_by_member": "gauge",
+    "put_by_identity": "counter",
+    "put_tokens": "gauge",
+}
 
 
 def read_metrics(top: str) -> dict[str, tuple[str, str]]:

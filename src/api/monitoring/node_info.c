@@ -6,6 +6,7 @@
 #include <api/monitoring/node_info.h>
 
 #include <admission/admission.h>
+#include <admission/audited_prefixes.h>
 #include <api/api.h>
 #include <api/call.h>
 #include <api/etcd/etcd_api.h>
@@ -15,6 +16,7 @@
 #include <api/security/unprotected_calls.h>
 #include <auth/auth.h>
 #include <auth/protection_rules.h>
+#include <auth/token_expiry.h>
 #include <base/encoding/json.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
@@ -381,6 +383,41 @@ static void write_redundancy(struct json *out, const struct node_status *status,
     json_close(out, ']');
 }
 
+static void write_audit_reads(struct json *out, const struct admission *admission)
+{
+    const struct audited_prefixes *audited = admission_audited_prefixes(admission);
+    json_open(out, "audit_reads", '[');
+    for (size_t i = 0; i < audited->n; i++)
+        json_string(out, NULL, audited->at[i]);
+    json_close(out, ']');
+}
+
+static void write_token_warnings(struct json *out, const struct token_warnings *tokens)
+{
+    json_open(out, "token_warnings", '[');
+    for (const struct token_warning *at = tokens->at; at < tokens->at + tokens->n; at++) {
+        json_open(out, NULL, '{');
+        info_write_text_or_null(out, "name", at->name);
+        json_u64(out, "expires_at_ms", at->expires_ms);
+        json_u64_or_null(out, "sent_at_ms", at->sent_ms != 0, at->sent_ms);
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+}
+
+static void write_security(struct json *out, struct call *call)
+{
+    const struct api *api = call->worker->api;
+    write_tls(out, api, call->node_status.wall_ms);
+    unprotected_calls_write(out, call);
+    json_bool(out, "root_token_unused",
+              protection_lacks_login_for_root_token(api->config.protections) &&
+                  !call->node_status.auth_enabled);
+    if (call->op.cluster->may_operate && api->config.admission != NULL)
+        write_audit_reads(out, api->config.admission);
+    write_token_warnings(out, &call->op.cluster->tokens);
+}
+
 static void status_done(struct call *call)
 {
     const struct api *api = call->worker->api;
@@ -441,11 +478,7 @@ static void status_done(struct call *call)
     json_close(&out, ']');
     write_integrity(&out, status);
     write_space(&out, status);
-    write_tls(&out, api, status->wall_ms);
-    unprotected_calls_write(&out, call);
-    json_bool(&out, "root_token_unused",
-              protection_lacks_login_for_root_token(api->config.protections) &&
-                  !status->auth_enabled);
+    write_security(&out, call);
     info_write_alarms(&out, api, status);
     write_limits_reached(&out);
     if (status->pinned_by != 0)

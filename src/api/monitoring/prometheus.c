@@ -15,6 +15,7 @@
 #include <api/monitoring/node_info.h>
 #include <api/respond.h>
 #include <auth/auth.h>
+#include <auth/token_expiry.h>
 #include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/err.h>
@@ -418,6 +419,31 @@ static void put_identities(FILE *out, const struct call *call)
     free(rows);
 }
 
+/* A client that may not know the names gets one series, for the first token of the list. */
+static void put_tokens(FILE *out, const struct collected *collected, size_t at, const char *name,
+                       const char *help)
+{
+    const struct token_warnings *tokens = &collected->cluster.tokens;
+    begin(out, name, "gauge", help);
+    for (uint32_t i = 0; i < tokens->n && (i == 0 || collected->may_operate); i++) {
+        uint64_t time_ms;
+        memcpy(&time_ms, (const char *)&tokens->at[i] + at, sizeof time_ms);
+        fprintf(out, "%s{identity=\"", name);
+        put_label(out, collected->may_operate ? tokens->at[i].name : "");
+        fprintf(out, "\"} %" PRIu64 "\n", time_ms / 1000);
+    }
+}
+
+static void put_token_warnings(FILE *out, const struct collected *collected)
+{
+    put_tokens(out, collected, offsetof(struct token_warning, expires_ms),
+               "holdfast_token_expiry_timestamp_seconds",
+               "Unix time at which the token of an identity ends, if that needs attention.");
+    put_tokens(out, collected, offsetof(struct token_warning, sent_ms),
+               "holdfast_token_refused_timestamp_seconds",
+               "Unix time at which the token of an identity was last sent after its end, or 0.");
+}
+
 /* ---- The process, under the names that Prometheus's client libraries use */
 
 static void put_process(FILE *out, uint64_t uptime_ms)
@@ -495,6 +521,7 @@ static void reply(struct call *call)
     put_limits(out);
     if (collected->may_operate)
         put_identities(out, call);
+    put_token_warnings(out, collected);
     put_quotas(out, &call->op);
     put_table(out, "etcd_", etcd_metrics_table, etcd_metrics_n, collected);
     put_peer_failures(out, collected);

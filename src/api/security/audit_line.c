@@ -1,6 +1,6 @@
-/* audit_line.c - composes the lines of the audit log.  Each write, administrative request and
- * refused request gets one JSON object with the time, the client's identity and address, the
- * action, the keys or names that the request refers to, and the HTTP status.
+/* audit_line.c - composes the lines of the audit log.  Each write, audited read, administrative
+ * request and refused request gets one JSON object with the time, the client's identity and
+ * address, the action, the keys or names that the request refers to, and the HTTP status.
  *
  * Values, headers, whole bodies and whole queries are never logged, because they may hold secrets.
  * Unauthorized clients must not be able to fill the disk.  So refused requests get brief lines, and
@@ -12,6 +12,7 @@
 #include <api/security/audit_line.h>
 
 #include <admission/admission.h>
+#include <admission/audited_prefixes.h>
 #include <admission/credential.h>
 #include <api/call.h>
 #include <api/http_worker.h>
@@ -28,6 +29,7 @@
 #include <base/limits.h>
 #include <http/http.h>
 #include <node/op.h>
+#include <statemachine/statemachine_reads.h>
 #include <wire/command/command.h>
 #include <wire/command/command_auth.h>
 #include <wire/command/command_program.h>
@@ -64,7 +66,8 @@ static bool is_administrative(const struct route *route)
 static bool is_auditable(const struct call *call, int status)
 {
     const struct route *route = call->route;
-    if (status == 401 || status == 403 || call->is_over_limit)
+    if (status == 401 || status == 403 || call->is_over_limit ||
+        call->audited_read == AUDITED_READ_DUE)
         return true;
     /* A poll of a batch that is still waiting has changed nothing.  Neither has a lock's later
      * poll. */
@@ -80,6 +83,79 @@ static bool is_auditable(const struct call *call, int status)
         return true;
     return route != NULL &&
            (route->class == CLASS_WRITE || route->class == CLASS_BATCH || is_administrative(route));
+}
+
+/* ---- Which reads are audited */
+
+static const struct audited_prefixes *prefixes_of(const struct call *call)
+{
+    return admission_audited_prefixes(call->worker->api->config.admission);
+}
+
+static bool is_audited_operation(const struct audited_prefixes *audited, const struct kv_op *op)
+{
+    const struct slice any = { 0 };
+    if (op->scope == SCOPE_KEY)
+        return audited_prefixes_have_key(audited, op->key);
+    return op->scope == SCOPE_PREFIX ? audited_prefixes_overlap(audited, op->key, any, any)
+                                     : audited_prefixes_overlap(audited, any, op->key, op->end);
+}
+
+static bool has_audited_operation(const struct audited_prefixes *audited, struct call *call)
+{
+    struct command command;
+    /* Most commands get a line anyway, so spare them the decoding. */
+    if ((call->op.err != ERR_NOT_READY && is_auditable(call, 200)) ||
+        call->op.write.command == NULL ||
+        command_decode(blob_slice(call->op.write.command), call->worker->ops, &command) != OK)
+        return false;
+    for (uint32_t i = 0; i < command.n; i++)
+        if (is_audited_operation(audited, &command.ops[i]))
+            return true;
+    return false;
+}
+
+static bool reads_audited_keys(const struct audited_prefixes *audited, struct call *call)
+{
+    const struct op *op = &call->op;
+    const struct list_query *list = &op->list.query;
+    const struct history_query *history = &op->history.query;
+    switch (op->type) {
+    case OP_GET:
+        return audited_prefixes_have_key(audited, op->get.key);
+    case OP_LIST:
+        return audited_prefixes_overlap(audited, list->prefix, list->start, list->end);
+    case OP_HISTORY:
+        if (history->key.size > 0)
+            return audited_prefixes_have_key(audited, history->key);
+        return audited_prefixes_overlap(audited, history->prefix, history->start, history->end);
+    case OP_WATCH: /* A wait for a lock returns only a place in the queue. */
+        return op->watch.turn == NULL &&
+               audited_prefixes_overlap(audited, slice_of(NULL, 0), op->watch.cursor->lower,
+                                        op->watch.cursor->upper);
+    case OP_WRITE:
+        return has_audited_operation(audited, call);
+    /* A backup is an administrative request, which always gets a line. */
+    case OP_ENTRIES:
+    case OP_BACKUP_OPEN:
+    case OP_BACKUP_READ:
+    case OP_BACKUP_CLOSE:
+    /* The other types return no value of a key.  The compiler demands a case for a new type. */
+    case OP_KEEPALIVE:
+    case OP_BARRIER:
+    case OP_RESOLVE:
+    case OP_AUTH_LIST:
+    case OP_QUOTA_LIST:
+    case OP_LEASE_GET:
+    case OP_LEASE_LIST:
+    case OP_SCAN_WATCHES:
+    case OP_STATUS:
+    case OP_INFO:
+    case OP_CHANGE:
+    case OP_DEFRAG:
+        break;
+    }
+    return false;
 }
 
 /* ---- The JSON members of a line */
@@ -211,11 +287,14 @@ static void write_operation(struct audit_line *line, const struct kv_op *op, str
     json_close(&line->json, '}');
 }
 
-/* Lists the writes of a batch or transaction.  If the transaction was applied, only the branch that
- * ran is listed.  If the request was refused, its reads are listed too. */
-static void write_operations(struct audit_line *line, const struct op *op,
+/* Lists the writes and the audited reads of a batch or transaction.  If the transaction was
+ * applied, only the branch that ran is listed.  If the request was refused, all reads are listed.
+ */
+static void write_operations(struct audit_line *line, const struct call *call,
                              const struct command *command)
 {
+    const struct op *op = &call->op;
+    const struct audited_prefixes *audited = prefixes_of(call);
     const struct command_result *result = op->err == OK ? op_write_result(op) : NULL;
     uint32_t listed = 0, left_out = 0;
     json_open(&line->json, "operations", '[');
@@ -224,7 +303,8 @@ static void write_operations(struct audit_line *line, const struct op *op,
         const struct kv_result *operation_result =
             result != NULL && i < result->n ? &result->results[i] : NULL;
         bool skipped = operation_result != NULL && operation_result->type == KV_SKIP;
-        if (skipped || operation->type == KV_SKIP || !(line->refused || kv_op_writes(operation)))
+        if (skipped || operation->type == KV_SKIP ||
+            !(line->refused || kv_op_writes(operation) || is_audited_operation(audited, operation)))
             continue;
         if (line->detail == AUDIT_BRIEF && listed >= BRIEF_ITEMS) {
             left_out++;
@@ -316,7 +396,7 @@ static void write_command(struct audit_line *line, struct call *call)
         if (command.ops[i].ttl_ms == 0)
             audit_lease(line, command.ops[i].lease);
     if (is_batch || call->rpc != NULL)
-        write_operations(line, &call->op, &command);
+        write_operations(line, call, &command);
 }
 
 /* ---- Details from a REST request.  They are read from the HTTP request itself, because the
@@ -395,6 +475,8 @@ static void write_subject(struct audit_line *line, struct call *call)
         call->dialect->describe(call, line);
     else if (call->http != NULL)
         write_request(line, call);
+    else if (op->type == OP_LIST) /* A watch that is sending its initial keys. */
+        write_range(line, op->list.query.start, op->list.query.end);
     write_command(line, call);
 }
 
@@ -491,6 +573,11 @@ static void record(struct call *call, int status)
     uint64_t now_ms = call_now_ms(call);
     struct json out;
 
+    /* The line may precede the response, at which the address is otherwise copied. */
+    if (call->address[0] == '\0' && call->http != NULL)
+        http_request_peer(call->http, call->address);
+    if (call->audited_read == AUDITED_READ_DUE)
+        call->audited_read = AUDITED_READ_LOGGED;
     if (!is_refusal(status) || may_log_refusal(call, now_ms))
         write_line(call, status);
     else
@@ -509,6 +596,23 @@ static bool has_log(const struct call *call)
 {
     const struct admission *admission = call->worker->api->config.admission;
     return admission != NULL && admission_has_audit(admission);
+}
+
+void audit_completed_op(struct call *call)
+{
+    const struct audited_prefixes *audited = prefixes_of(call);
+    /* Background work has no route, and sends nothing to a client. */
+    if (audited->n == 0 || call->audited_read != AUDITED_READ_NONE || call->is_audited ||
+        call->route == NULL || !reads_audited_keys(audited, call))
+        return;
+    /* These failures reveal nothing, and clients without a valid credential can cause them. */
+    int status = call->op.err == OK ? 200 : err_http_status(call->op.err);
+    if (call->op.err != ERR_NOT_READY && (is_refusal(status) || status >= 500))
+        return;
+    call->audited_read = AUDITED_READ_DUE;
+    if (call->http != NULL && (call->op.type != OP_WATCH || call->route->class == CLASS_WRITE))
+        return;
+    record(call, status);
 }
 
 void audit_response(struct call *call, int status)

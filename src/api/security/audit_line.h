@@ -1,5 +1,5 @@
 /* audit_line.h - writes a request's line in the audit log, which records which client has changed
- * what, and which requests were refused. */
+ * what, which has read the keys of --audit-reads, and which requests were refused. */
 #ifndef API_SECURITY_AUDIT_LINE_H
 #define API_SECURITY_AUDIT_LINE_H
 
@@ -8,9 +8,14 @@
 
 struct call;
 
-/* Logs the request if it is a write or an administrative request, or was refused.  Does nothing if
- * the node has no audit log.  Call this function for every request, just before responding with the
- * HTTP `status`. */
+/* Decides whether call->op, which the node has completed, has read a prefix of --audit-reads.  If
+ * so, the request gets one line: now if it is a watch or its response has begun, and otherwise from
+ * audit_response.  Every stored value reaches a handler through an op, so no route can escape.  The
+ * node must have an audit log. */
+void audit_completed_op(struct call *call);
+/* Logs the request if it is a write, an audited read or an administrative request, or was refused.
+ * Does nothing if the node has no audit log.  Call this function for every request, just before
+ * responding with the HTTP `status`. */
 void audit_response(struct call *call, int status);
 /* Logs that the node has denied access to a streaming call, such as a watch, whose response had
  * already begun. */

@@ -13,6 +13,7 @@
 #include <base/limits.h>
 #include <base/panic.h>
 #include <node/lock_turn.h>
+#include <node/replication/cluster_clock.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_auth.h>
 #include <statemachine/statemachine_import.h>
@@ -310,6 +311,9 @@ static bool may_lose_permission(struct node *node, const struct op *op)
 enum access access_submit(struct node *node, struct op *op)
 {
     enum credential_kind kind = op->credential.kind;
+    /* A stream that its token's end cuts off has not sent the token again. */
+    bool was_accepted =
+        op->credential.is_confirmed || (op->identity != NULL && *op->identity != '\0');
     op->identity = kind == CREDENTIAL_ROOT ? AUTH_ROOT : "";
     /* Closing a backup must succeed even if the client has lost the permission since it opened the
      * backup.  Otherwise the backup's snapshot would stay open. */
@@ -318,6 +322,8 @@ enum access access_submit(struct node *node, struct op *op)
     if (kind == CREDENTIAL_NONE && needs_identity(op))
         return refuse(op, ERR_UNAUTHENTICATED);
     enum err err = authorize(node, op);
+    if (err == ERR_UNAUTHENTICATED && !was_accepted)
+        statemachine_note_refusal(node->sm, &op->credential, cluster_clock_now(node));
     /* Unlike a write, a membership change (OP_CHANGE) gets no second permission check when it is
      * applied.  So if this node's copy of the permissions may be outdated, catch up with the leader
      * before allowing the change. */
@@ -338,12 +344,23 @@ bool access_admit(struct node *node, struct op *op)
     return op->err == OK;
 }
 
+static bool has_full_access(const struct op *op)
+{
+    return op->credential.kind == CREDENTIAL_UNCHECKED || is_trusted(op);
+}
+
+bool access_may_operate(struct node *node, const struct op *op)
+{
+    struct auth_identity identity;
+    return has_full_access(op) || (statemachine_identify(node->sm, &op->credential, &identity) &&
+                                   auth_allows_areas(&identity.rights, AREA_OPERATE));
+}
+
 bool access_shows_quota(const struct op *op, const struct auth_identity *identity,
                         struct slice prefix)
 {
-    enum credential_kind kind = op->credential.kind;
     if (identity == NULL)
-        return kind == CREDENTIAL_UNCHECKED || kind == CREDENTIAL_ROOT || kind == CREDENTIAL_NODE;
+        return has_full_access(op);
     return auth_allows_areas(&identity->rights, AREA_OPERATE) ||
            auth_allows_prefix(&identity->rights, ACCESS_READ, prefix);
 }

@@ -45,6 +45,8 @@ void access_explain(struct op *op, uint32_t failed_op);
 /* After a write has failed with ERR_QUOTA_EXCEEDED, removes the quota from its result, unless the
  * client may list that quota.  Its use would reveal something of other clients' keys. */
 void access_hide_quota(struct node *node, struct op *op);
+/* Returns true if the client of `op`, which has been authenticated, has AREA_OPERATE. */
+bool access_may_operate(struct node *node, const struct op *op);
 /* Returns true if the client may know the quota of `prefix`.  `identity` is NULL if the client has
  * none in the state. */
 bool access_shows_quota(const struct op *op, const struct auth_identity *identity,

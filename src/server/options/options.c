@@ -282,6 +282,9 @@ static bool check_effect(const struct options *out, struct error_text *why)
         !is_set(out->trace_url) && !trace_environment_has_collector())
         return reject(why, "trace-rate has no effect without trace-collector: add that, or remove "
                            "trace-rate");
+    if (is_set(out->audit_reads) && !is_set(out->audit_log))
+        return reject(why, "audit-reads has no effect without audit-log: add that, or remove "
+                           "audit-reads");
     if (out->request_rate > 0 && out->identity_rate > out->request_rate)
         return reject(why, "an identity-rate above request-rate is never reached: lower it");
     if (out->request_bytes > 0 && out->identity_bytes > out->request_bytes)

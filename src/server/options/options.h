@@ -107,6 +107,7 @@ struct options {
     struct optional_protections optional;
     char root_token_file[OPTION_PATH_MAX]; /* The file that lists the tokens with full access. */
     char audit_log[OPTION_PATH_MAX];
+    char audit_reads[OPTION_LIST_MAX]; /* The prefixes whose reads are logged, with commas. */
     /* The most requests and bytes per second for all clients together.  0 means no limit. */
     uint64_t request_rate, request_bytes;
     /* The most requests and bytes per second for a single client identity.  0 means no limit. */

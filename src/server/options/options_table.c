@@ -123,6 +123,19 @@ static bool read_listen_list(const struct flag *flag, const char *text, void *at
     return read_list(text, check_address, at, why);
 }
 
+/* A prefix that was meant as a pattern would silently match no key. */
+static bool check_prefix(const char *entry, struct error_text *why)
+{
+    return strchr(entry, '*') == NULL ||
+           reject(why, "\"%.100s\" is a pattern: write how the keys begin, such as secrets/",
+                  entry);
+}
+
+static bool read_prefixes(const struct flag *, const char *text, void *at, struct error_text *why)
+{
+    return read_list(text, check_prefix, at, why);
+}
+
 /* Returns the size of the host name, or the IPv6 address in brackets, that `text` begins with. */
 static size_t host_size(const char *text)
 {
@@ -365,6 +378,9 @@ const struct flag options_table[] = {
     { "audit-log", "FILE",
       "append a line of JSON to this file for each write, administrative request and refusal",
       read_path, AT(audit_log) },
+    { "audit-reads", "PREFIX,...",
+      "with --audit-log: also log each read of keys with these prefixes", read_prefixes,
+      AT(audit_reads), .fallback = "", .groups = OPTION_LIVE },
 
     { "cluster-key-file", "FILE", "key that all nodes share; holdfast keygen creates one",
       read_path, AT(cluster_key_file),

@@ -21,6 +21,7 @@
 #include <auth/auth.h>
 #include <auth/permission_checks.h>
 #include <auth/role_edits.h>
+#include <auth/token_expiry.h>
 #include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/budget.h>
@@ -67,6 +68,7 @@ struct token {
     /* The combined permissions of the token's roles.  `rights` points into the memory of those
      * roles. */
     struct auth_rights rights;
+    uint64_t sent_ms; /* See statemachine_note_refusal. */
 };
 
 struct identities {
@@ -749,11 +751,11 @@ static const struct auth_rights *rights_of(const struct identities *all, struct 
     return &token->rights;
 }
 
-bool statemachine_identify(const struct statemachine *sm, const struct credential *credential,
-                           struct auth_identity *out)
+/* Returns the token that `credential` proves, even if it has expired, or NULL. */
+static inline struct token *proven_token(const struct identities *all,
+                                         const struct credential *credential)
 {
     static const struct token no_token;
-    const struct identities *all = sm->identities;
     struct slice name = slice_text(credential->name);
     struct token *token;
     bool valid;
@@ -771,10 +773,26 @@ bool statemachine_identify(const struct statemachine *sm, const struct credentia
         valid = token != NULL && uses_secret && is_name_right &&
                 (is_secret_right || credential->is_confirmed);
     }
-    if (!valid || has_expired(&token->token, all->clock_ms))
+    return valid ? token : NULL;
+}
+
+bool statemachine_identify(const struct statemachine *sm, const struct credential *credential,
+                           struct auth_identity *out)
+{
+    const struct identities *all = sm->identities;
+    struct token *token = proven_token(all, credential);
+    if (token == NULL || has_expired(&token->token, all->clock_ms))
         return false;
     *out = (struct auth_identity){ &token->token, *rights_of(all, token) };
     return true;
+}
+
+void statemachine_note_refusal(struct statemachine *sm, const struct credential *credential,
+                               uint64_t now_ms)
+{
+    struct token *token = proven_token(sm->identities, credential);
+    if (token != NULL && has_expired(&token->token, sm->identities->clock_ms))
+        token->sent_ms = now_ms;
 }
 
 const struct auth_token *statemachine_token(const struct statemachine *sm, uint64_t id)
@@ -875,6 +893,42 @@ enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
 }
 
 /* ---- listing */
+
+static bool is_still_sent(const struct token *token, uint64_t now_ms)
+{
+    return token->sent_ms != 0 && saturating_sub(now_ms, token->sent_ms) < TOKEN_STILL_SENT_MS;
+}
+
+static bool is_only_near_end(const struct token *token, uint64_t now_ms)
+{
+    uint64_t end_ms = token->token.expires_ms;
+    return !is_still_sent(token, now_ms) && !token_id_is_short_lived(token->token.id) &&
+           max_u64(end_ms, now_ms) - min_u64(end_ms, now_ms) < TOKEN_NEAR_END_MS;
+}
+
+static void add_warnings(struct identities *all, bool (*applies)(const struct token *, uint64_t),
+                         uint64_t now_ms, bool with_names, struct token_warnings *out)
+{
+    for (struct token *token = first_to_expire(all, 0);
+         token != NULL && out->n < TOKEN_WARNINGS_MAX;
+         token = RB_NEXT(expiry_tree, &all->by_expiry, token)) {
+        if (!applies(token, now_ms))
+            continue;
+        struct token_warning *warning = &out->at[out->n++];
+        text_copy(warning->name, sizeof warning->name,
+                  with_names ? token->token.name : slice_text(""));
+        warning->expires_ms = token->token.expires_ms;
+        warning->sent_ms = is_still_sent(token, now_ms) ? token->sent_ms : 0;
+    }
+}
+
+void statemachine_token_warnings(const struct statemachine *sm, uint64_t now_ms, bool with_names,
+                                 struct token_warnings *out)
+{
+    out->n = 0;
+    add_warnings(sm->identities, is_still_sent, now_ms, with_names, out);
+    add_warnings(sm->identities, is_only_near_end, now_ms, with_names, out);
+}
 
 void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struct auth_list *list)
 {

@@ -112,7 +112,7 @@ static void create_token(struct call *call, uint64_t now_ms)
     } else {
         char *secret = memory_new(TOKEN_TEXT_SIZE + 1);
         call->ctx = secret;
-        token_make(&token, secret);
+        token_make(&token, ttl_ms, secret);
         if (token.certificate)
             memset(token.digest, 0, sizeof token.digest);
         if (ttl_ms > 0)

@@ -7,6 +7,7 @@
 #include <tools/doctor/cluster/doctor_cluster.h>
 
 #include <api/api.h>
+#include <auth/token_expiry.h>
 #include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/config/command_line.h>
@@ -136,6 +137,21 @@ static struct observed_optional read_optional(const cJSON *list, const char *nam
     return out;
 }
 
+static void read_token_warnings(const cJSON *list, struct token_warnings *out)
+{
+    const cJSON *item;
+    out->n = 0;
+    cJSON_ArrayForEach(item, list)
+    {
+        if (out->n == TOKEN_WARNINGS_MAX)
+            break;
+        struct token_warning *token = &out->at[out->n++];
+        tree_copy_text(item, "name", token->name, sizeof token->name);
+        token->expires_ms = tree_number(item, "expires_at_ms", 0);
+        token->sent_ms = tree_number(item, "sent_at_ms", 0);
+    }
+}
+
 static void read_protections(const cJSON *status, struct observed_node *out)
 {
     const cJSON *optional = tree_get(status, "optional");
@@ -146,6 +162,9 @@ static void read_protections(const cJSON *status, struct observed_node *out)
     out->client_tls = read_optional(optional, "client-tls");
     out->auth = read_optional(optional, "auth");
     out->is_root_token_unused = tree_is_true(status, "root_token_unused");
+    join_texts(tree_get(status, "audit_reads"), ",", out->audit_reads, sizeof out->audit_reads);
+    read_token_warnings(tree_get(status, "token_warnings"), &out->tokens);
+    out->cluster_time_ms = tree_number(status, "cluster_time_ms", 0);
 }
 
 bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_t after_ms,

@@ -21,6 +21,7 @@
 #include <tools/doctor/cluster/doctor_recovery.h>
 #include <tools/doctor/cluster/doctor_split.h>
 #include <tools/doctor/cluster/doctor_survivors.h>
+#include <tools/doctor/cluster/doctor_tokens.h>
 #include <tools/doctor/cluster/doctor_witness.h>
 #include <wire/member_report.h>
 #include <wire/node_identity.h>
@@ -898,6 +899,7 @@ void doctor_diagnose(struct report *report, const struct observed_cluster *clust
         check_lag(report, cluster, &cluster->members[i]);
     check_digests(report, cluster);
     doctor_compare_nodes(report, cluster);
+    doctor_check_tokens(report, cluster);
     check_backup(report, cluster);
     check_backup_lag(report, cluster);
 }

@@ -201,6 +201,24 @@ static void check_own_quotas(struct report *report, const struct observed_cluste
     }
 }
 
+static void check_audit_reads(struct report *report, const struct observed_cluster *cluster)
+{
+    const struct observed_node *first = NULL;
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        if (!doctor_in_cluster(cluster, node) || node->witness)
+            continue;
+        if (first == NULL)
+            first = node;
+        if (strcmp(node->audit_reads, first->audit_reads) != 0)
+            warning(report, node_label(node),
+                    "give all nodes an audit-log and the same audit-reads, then: holdfast reload",
+                    "its --audit-reads is \"%.100s\", and that of %s is \"%.100s\": some reads "
+                    "leave no line",
+                    node->audit_reads, node_label(first), first->audit_reads);
+    }
+}
+
 static void check_upgrade(struct report *report, const struct observed_cluster *cluster)
 {
     bool is_ready = cluster->upgrade_waits_for[0] == '\0';
@@ -310,5 +328,6 @@ void doctor_compare_nodes(struct report *report, const struct observed_cluster *
     check_clocks(report, cluster);
     check_versions(report, cluster);
     check_own_quotas(report, cluster);
+    check_audit_reads(report, cluster);
     check_upgrade(report, cluster);
 }

@@ -10,12 +10,14 @@
 #ifndef TOOLS_DOCTOR_CLUSTER_OBSERVED_CLUSTER_H
 #define TOOLS_DOCTOR_CLUSTER_OBSERVED_CLUSTER_H
 
+#include <auth/token_expiry.h>
 #include <base/limits.h>
 #include <base/overload.h>
 #include <holdfast/client.h>
 #include <node/node.h>
 #include <peer/refusal.h>
 #include <raft/raft.h>
+#include <server/options/options.h>
 #include <server/stand_in.h>
 #include <wire/member_report.h>
 #include <wire/node_identity.h>
@@ -140,6 +142,9 @@ struct observed_node {
     struct observed_space space;
     bool lacks_peer_tls, peer_tls_is_optional, is_root_token_unused;
     struct observed_optional client_tls, auth;
+    char audit_reads[OPTION_LIST_MAX]; /* Sorted, with commas.  Empty without admin:operate. */
+    struct token_warnings tokens;
+    uint64_t cluster_time_ms;
     enum anonymous_access anonymous;
 
     bool witness; /* True if the node is a voter that stores no data. */
