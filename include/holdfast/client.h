@@ -798,9 +798,14 @@ struct holdfast_lease_options {
     /* holdfast_lock calls this function, on the caller's thread, whenever the cluster has answered
      * that the client must wait longer.  The function may be NULL. */
     void (*waiting)(void *arg);
+    uint64_t flags; /* Either 0 or HOLDFAST_OUTLAST_OUTAGES. */
 };
+/* With this flag, a lease is lost only when the cluster answers that it has ended.  So its keys
+ * survive an outage of any length, but may be gone long before `lost` is called.  That would not be
+ * safe for a lock, so holdfast_lock ignores the flag. */
+enum { HOLDFAST_OUTLAST_OUTAGES = 1 };
 #define HOLDFAST_LEASE_OPTIONS_INIT                                                                \
-    { sizeof(struct holdfast_lease_options), 0, 0, { NULL, 0 }, NULL, NULL, NULL, NULL, 0, NULL }
+    { sizeof(struct holdfast_lease_options), 0, 0, { NULL, 0 }, NULL, NULL, NULL, NULL, 0, NULL, 0 }
 
 /* Gets a new lease from the cluster, and renews it in the background until holdfast_lease_close.
  * On failure, *out is NULL.  Close the lease before you call holdfast_close on `db`. */

@@ -133,7 +133,7 @@ static const struct {
 } help_sections[] = {
     { "running nodes", "server demo" },
     { "reading and writing keys",
-      "get put touch delete list batch txn lease lock watch exec usage push pull" },
+      "get put touch delete list batch txn lease lock watch exec announce usage push pull" },
     { "the history of keys", "history revert compact" },
     { "observing a cluster", "doctor inspect status health top stats info" },
     { "operating a cluster", "member leader upgrade reload defrag quota" },

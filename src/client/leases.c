@@ -7,6 +7,8 @@
  * If renewals fail, the lease counts as lost when only a quarter of the TTL is left.  The
  * application then has time to stop before another client gets the lock.  A second thread reports
  * the loss, because the renewing thread can block beyond its timeout, for example in a name lookup.
+ * With HOLDFAST_OUTLAST_OUTAGES the renewals go on instead, because a lease stands still while the
+ * cluster has no leader.
  *
  * Another client can delete a lock's key while the lease is still alive, so each renewal of a lock
  * also checks that key. */
@@ -157,6 +159,22 @@ static uint64_t safety_margin_ms(const struct holdfast_lease *lease)
     return lease->options.ttl_ms / RENEWALS_PER_TTL;
 }
 
+static bool outlasts_outages(const struct holdfast_lease *lease)
+{
+    return (lease->options.flags & HOLDFAST_OUTLAST_OUTAGES) != 0 && lease->key.size == 0;
+}
+
+/* Returns the time that a renewal has before the lease counts as lost, or 0 if it is lost. */
+static uint64_t time_to_renew_ms(struct holdfast_lease *lease)
+{
+    if (!outlasts_outages(lease))
+        return saturating_sub(holdfast_lease_left_ms(lease), safety_margin_ms(lease));
+    pthread_mutex_lock(&lease->lock);
+    bool has_ended = lease->valid_until_ms == 0;
+    pthread_mutex_unlock(&lease->lock);
+    return has_ended ? 0 : lease->options.ttl_ms / 2; /* As much as any first attempt has. */
+}
+
 static void *renew_loop(void *arg)
 {
     struct holdfast_lease *lease = arg;
@@ -166,18 +184,19 @@ static void *renew_loop(void *arg)
     uint64_t renew_at_left_ms = lease->options.ttl_ms - interval_ms;
     uint64_t pause_ms = 0;
     while (sleep_unless_stopped(lease, pause_ms)) {
-        uint64_t left_ms = holdfast_lease_left_ms(lease);
-        if (left_ms <= safety_margin_ms(lease))
+        uint64_t left_ms = holdfast_lease_left_ms(lease), timeout_ms = time_to_renew_ms(lease);
+        if (timeout_ms == 0)
             break;
         if (left_ms > renew_at_left_ms) {
             pause_ms = left_ms - renew_at_left_ms;
         } else {
-            struct holdfast_result *r = renew(lease, left_ms - safety_margin_ms(lease));
+            struct holdfast_result *r = renew(lease, timeout_ms);
             /* The renewal has also kept alive any claim that the application does not know of. */
             if (r->error == HOLDFAST_OK)
                 holdfast_clean_up(lease->db, (uint32_t)min_u64(interval_ms, lease->db->timeout_ms));
             holdfast_result_free(r);
-            pause_ms = RENEW_AGAIN_MS;
+            /* A refusal comes at once, and may last for ever. */
+            pause_ms = left_ms > 0 ? RENEW_AGAIN_MS : SLEEP_MAX_MS;
         }
     }
     return NULL;
@@ -187,13 +206,9 @@ static void *report_loss(void *arg)
 {
     struct holdfast_lease *lease = arg;
     const struct holdfast_lease_options *o = &lease->options;
-    for (;;) {
-        uint64_t left_ms = holdfast_lease_left_ms(lease);
-        if (left_ms <= safety_margin_ms(lease))
-            break;
-        if (!sleep_unless_stopped(lease, left_ms - safety_margin_ms(lease)))
+    for (uint64_t ms; (ms = time_to_renew_ms(lease)) > 0;)
+        if (!sleep_unless_stopped(lease, ms))
             return NULL;
-    }
     bool revoked = stop_threads(lease);
     if (o->lost != NULL)
         o->lost(o->arg, revoked);

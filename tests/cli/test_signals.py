@@ -294,7 +294,7 @@ class Signals(SharedCluster):
             "get a, put a 1, list, lease keepalive 0123456789abcdef, watch a, watch a -- true, "
             "exec a -- true, exec a --restart -- true, status, health, top, member list, leader transfer, reload, "
             f"upgrade finalize, defrag, doctor, export, backup {folder}/file, backup {folder}/all --follow, "
-            f"pull a {folder}/pulled, txn then put a 1"
+            f"pull a {folder}/pulled, txn then put a 1, announce a 1, announce a 1 -- true"
         )
         numbers = itertools.cycle((signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT))
         for command, number in zip(commands.split(", "), numbers):

@@ -47,7 +47,7 @@ REPLACEMENTS = [
     # These commands run until they are stopped, or need etcd.  With --help, they end as soon as they have read their
     # other flags.
     (
-        r"^(holdfast (?:server|demo|watch|etcd-import|lock(?!.* -- )|backup.* --follow)\b(?:(?!-- )[^|#])*)",
+        r"^(holdfast (?:server|demo|watch|announce|etcd-import|lock(?!.* -- )|backup.* --follow)\b(?:(?!-- )[^|#])*)",
         r"\1 --help ",
     ),
 ]

@@ -24,6 +24,11 @@ struct bench_plan {
     bool keep; /* True if the written keys are not deleted at the end. */
 };
 
+struct announce_flags {
+    uint64_t interval_ms, ttl_ms;
+    uint64_t failures; /* 0 if the flag was not given. */
+};
+
 /* A flag whose absence differs from the value 0, such as --wait of `holdfast lock`. */
 struct optional_duration {
     bool given;
@@ -87,6 +92,7 @@ struct client_flags {
     bool follow;
     uint64_t checkpoint_every_ms; /* 0 means the default. */
     struct bench_plan bench;
+    struct announce_flags announce;
 };
 
 /* Each bit stands for a group of command-line flags.  For example, FLAG_RANGE stands for --start,
@@ -130,6 +136,7 @@ struct client_flags {
 #define FLAG_FOLDER FLAG_GROUP(32) /* The flags that `push` and `pull` share. */
 #define FLAG_PUSH FLAG_GROUP(33)
 #define FLAG_PULL FLAG_GROUP(34)
+#define FLAG_ANNOUNCE FLAG_GROUP(35)
 #define FLAG_EXEC FLAG_GROUP(40)
 
 /* The table of all flags.  Parsing with it fills a `struct client_flags`. */

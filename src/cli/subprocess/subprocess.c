@@ -63,6 +63,7 @@ void subprocess_become(char **argv, const struct subprocess_variable *variables)
 struct invocation {
     char **argv;
     const struct subprocess_variable *variables;
+    int output; /* -1 leaves the command our standard descriptors. */
 };
 
 bool subprocess_has_terminal(void)
@@ -78,11 +79,15 @@ bool subprocess_has_terminal(void)
     const struct invocation *invocation = arg;
     if (!subprocess_has_terminal())
         setpgid(0, 0);
+    if (invocation->output >= 0) {
+        dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
+        dup2(invocation->output, STDOUT_FILENO);
+        dup2(invocation->output, STDERR_FILENO);
+    }
     subprocess_become(invocation->argv, invocation->variables);
 }
 
-bool subprocess_start(struct subprocess *command, char **argv,
-                      const struct subprocess_variable *variables, uint64_t deadline_ms)
+static bool start(struct subprocess *command, struct invocation invocation, uint64_t deadline_ms)
 {
     const sigset_t signals = awaited_signals();
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
@@ -95,8 +100,7 @@ bool subprocess_start(struct subprocess *command, char **argv,
      * that we have already, such as the tee in `holdfast lock NAME -- COMMAND > >(tee log)`. */
     process_tree_init(&command->tree);
     prctl(PR_SET_CHILD_SUBREAPER, 1);
-    command->keeper =
-        keeper_start(command->shared, execute, &(struct invocation){ argv, variables });
+    command->keeper = keeper_start(command->shared, execute, &invocation);
     if (command->keeper < 0) {
         int error = errno;
         munmap(command->shared, sizeof *command->shared);
@@ -105,6 +109,19 @@ bool subprocess_start(struct subprocess *command, char **argv,
     command->tree.root = command->keeper;
     sigpending(&command->early);
     return true;
+}
+
+bool subprocess_start(struct subprocess *command, char **argv,
+                      const struct subprocess_variable *variables, uint64_t deadline_ms)
+{
+    return start(command, (struct invocation){ argv, variables, -1 }, deadline_ms);
+}
+
+bool subprocess_start_into(struct subprocess *command, char **argv, int output,
+                           uint64_t deadline_ms)
+{
+    static const struct subprocess_variable none;
+    return start(command, (struct invocation){ argv, &none, output }, deadline_ms);
 }
 
 void subprocess_extend(struct subprocess *command, uint64_t deadline_ms)

@@ -58,6 +58,9 @@ bool subprocess_has_terminal(void);
  */
 bool subprocess_start(struct subprocess *command, char **argv,
                       const struct subprocess_variable *variables, uint64_t deadline_ms);
+/* Like subprocess_start, but the command has no input, and both its outputs go to `output`. */
+bool subprocess_start_into(struct subprocess *command, char **argv, int output,
+                           uint64_t deadline_ms);
 /* Like subprocess_start, but the command takes the place of this process. */
 [[noreturn]] void subprocess_become(char **argv, const struct subprocess_variable *variables);
 /* Moves the deadline to `deadline_ms`, if that is later. */

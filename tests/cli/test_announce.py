@@ -1,0 +1,259 @@
+#!/usr/bin/env python3
+"""`holdfast announce` keeps a key while a check passes.  test_discovery_recipe.py has the outage of a majority.
+
+HOLDFAST_ANNOUNCERS is the number of processes whose passing checks must make no revision (default: 3)."""
+
+import json
+import os
+import pathlib
+import signal
+import tempfile
+import time
+import unittest
+
+from support import ram_disk
+from support.auth import ROOT, make_token, root_file, set_role
+from support.cluster import PATIENT, PROGRAM, Cluster, SharedCluster, env_int, main, wait_for
+from support.commands import Program, run
+
+setUpModule = ram_disk.use_in_module
+
+ANNOUNCERS = env_int("HOLDFAST_ANNOUNCERS", 3)
+# A slow machine must not fail a check, or let a lease expire.
+FREQUENT = "--interval=200ms", "--failures=1000", "--ttl=1h"
+
+
+def exists(pid):
+    return os.path.exists(f"/proc/{pid}")
+
+
+class Announcing(unittest.TestCase):
+    def setUp(self):
+        self.db = self.enterContext(self.cluster.client())
+        self.key = self.id().rpartition(".")[2]
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def announce(self, *words, key=None, value="up", **variables):
+        environment = self.cluster.client_environment() | variables
+        program = Program(
+            environment, os.path.abspath(PROGRAM), "announce", key or self.key, value, *words, cwd=self.folder
+        )
+        self.addCleanup(program.end)
+        return program
+
+    def words_in(self, name):
+        path = self.folder / name
+        return path.read_text().split() if path.exists() else []
+
+    def wait_runs(self, name="runs"):
+        """Waits until a check has added three more words to the file."""
+        before = len(self.words_in(name))
+        wait_for("the check runs", lambda: len(self.words_in(name)) >= before + 3)
+
+    def wait_value(self, value):
+        wait_for(f"the value is {value}", lambda: getattr(self.db.get(self.key), "text", None) == value)
+
+    def assert_stops(self, program, number=signal.SIGTERM):
+        program.send_signal(number)
+        self.assertEqual(program.wait_end(), 0, program.lines)
+
+
+class OneNode(Announcing, SharedCluster):
+    NODES = 1
+
+    @classmethod
+    def start(cls):
+        cls.cluster.extra, cls.cluster.token = ("--auth", f"--root-token-file={root_file(cls.cluster)}"), ROOT
+        cls.cluster.start()
+
+    def announce(self, *words, token=ROOT, **more):
+        return super().announce(*words, HOLDFAST_TOKEN=token, **more)
+
+    def test_the_key_follows_the_check(self):
+        check = "echo first; if [ -e up ]; then echo fine; else printf 'so\\tbad\\r\\n\\n' >&2; exit 7; fi"
+        program = self.announce("--interval=500ms", "--ttl=1h", "--", "sh", "-c", check)
+        failure = rf'unlisted {self.key}: the check failed with the status 7: "so\\tbad"'
+        program.prints(failure)
+        self.assertIsNone(self.db.get(self.key))
+        for _ in range(2):
+            program.lines.clear()
+            (self.folder / "up").touch()
+            program.prints(f'listed {self.key}: "fine"')
+            self.wait_value("up")
+            (self.folder / "up").unlink()
+            program.prints(f"unlisted {self.key}: .*")
+            self.wait_value(None)
+
+    def test_only_failures_in_a_row_remove_the_key(self):
+        check = "echo $$ >> runs; n=$(wc -l < runs); echo $n; [ $n = 1 ] || [ $n = 3 ]"
+        program = self.announce("--interval=1s", "--ttl=1h", "--output=json", "--", "sh", "-c", check)
+        program.prints('.*"unlisted".*')
+        reason = "the check failed with the status 1"
+        self.assertEqual(
+            [json.loads(line) for line in program.lines],
+            [
+                {"state": "listed", "key": self.key, "reason": "", "output": "1"},
+                {"state": "unlisted", "key": self.key, "reason": reason, "output": "5"},
+            ],
+        )
+
+    def test_a_check_that_hangs_fails_and_no_check_leaves_processes(self):
+        hanging = self.announce("--interval=300ms", "--", "sh", "-c", "sleep 3600 & echo $! >> hung; wait")
+        self.announce(*FREQUENT, "--", "sh", "-c", "sleep 3600 & echo $! >> left", key=f"{self.key}2")
+        hanging.prints(f"unlisted {self.key}: the check took more than 300ms")
+        for name in "hung", "left":
+            self.wait_runs(name)
+            wait_for("the first process ends", lambda name=name: not exists(self.words_in(name)[0]))
+        self.assert_stops(hanging)
+        wait_for("the last process ends", lambda: not exists(self.words_in("hung")[-1]))
+
+    def test_long_output_does_not_block_the_check_and_its_last_line_is_cut(self):
+        for size in 200, 201:
+            program = self.announce("--interval=1h", "--", "sh", "-c", f"seq 100000; cat; printf %0{size}d 0")
+            program.prints(f'listed {self.key}: "0{{200}}"')
+            self.assert_stops(program)
+
+    def test_a_deleted_key_and_a_revoked_lease_are_replaced(self):
+        self.announce("--interval=200ms", "--ttl=1h")
+        self.wait_value("up")
+        lease = self.db.get(self.key).lease
+        self.db.delete(self.key)
+        self.wait_value("up")
+        self.assertEqual(self.db.get(self.key).lease, lease)
+        self.db.request("DELETE", f"/leases/{lease}")
+        self.wait_value("up")
+
+    def test_a_signal_removes_the_key_at_once_and_a_kill_after_the_ttl(self):
+        for number in signal.SIGTERM, signal.SIGINT:
+            program = self.announce("--interval=1h", "--ttl=1h", "--", "true")
+            program.prints(f"listed {self.key}")
+            self.assert_stops(program, number)
+            self.assertEqual((self.db.get(self.key), program.lines[1:]), (None, [f"unlisted {self.key}"]))
+        program = self.announce("--ttl=2s")
+        program.prints(f"listed {self.key}")
+        program.end()
+        self.wait_value(None)
+
+    def test_a_signal_does_not_wait_for_the_check(self):
+        program = self.announce("--interval=1h", "--", "sh", "-c", "trap '' TERM; echo $$ > runs; sleep 3600")
+        (pid,) = wait_for("the check runs", lambda: self.words_in("runs"))
+        self.assert_stops(program)
+        wait_for("the check ends", lambda: not exists(pid))
+
+    def test_a_successor_takes_over_at_its_first_pass_and_keeps_the_key(self):
+        old = self.announce(*FREQUENT, "--", "sh", "-c", "echo $$ >> old", value="old")
+        self.wait_value("old")
+        new = self.announce(*FREQUENT, "--", "sh", "-c", "echo $$ >> runs; test -e up", value="new")
+        self.wait_runs()
+        self.assertEqual(self.db.get(self.key).text, "old")
+        (self.folder / "up").touch()
+        old.prints(f"replaced {self.key}")
+        self.wait_runs("old")
+        self.assert_stops(old)
+        self.assertEqual((self.db.get(self.key).text, self.db.get(self.key).version), ("new", 2))
+        self.assertEqual((len(old.lines), len(new.lines)), (2, 1))
+
+    def test_a_failing_check_does_not_remove_the_key_of_another(self):
+        self.db.put(self.key, "other")
+        program = self.announce("--interval=200ms", "--failures=1", "--", "false")
+        program.prints("unlisted .*")
+        self.assert_stops(program)
+        self.assertEqual(self.db.get(self.key).text, "other")
+
+    def test_a_refusal_ends_it_only_before_its_first_write(self):
+        node = self.cluster.nodes[0]
+        reads, writes = ({"prefix": self.key, "access": access} for access in ("read", "write"))
+        set_role(node, "web", reads)
+        token = make_token(node, "web", "web")["token"]
+        for wrong, message in (token, "write"), (ROOT + "x", "token"):
+            program = self.announce(token=wrong)
+            self.assertEqual(program.wait_end(), 2)
+            self.assertIn(message, program.lines[0])
+        set_role(node, "web", writes)
+        program = self.announce("--interval=200ms", "--ttl=2s", token=token)
+        program.prints(f"listed {self.key}")
+        set_role(node, "web", reads)
+        program.prints("holdfast: .*write.*; trying again")
+        set_role(node, "web", writes)
+        self.wait_value("up")
+
+    def test_a_check_that_cannot_be_run_ends_it(self):
+        for check, status, cause in ("./missing", 127, "No such file"), ("/dev/null", 126, "Permission denied"):
+            program = self.announce("--", check)
+            self.assertEqual(program.wait_end(), status)
+            self.assertRegex(program.lines[0], f"the check cannot be run.*{check}: {cause}")
+        self.assertIsNone(self.db.get(self.key))
+
+    def test_wrong_arguments_are_refused(self):
+        environment = self.cluster.client_environment() | {"HOLDFAST_TOKEN": ROOT}
+        for words, message in (
+            ("k -- true", "a key and a value"),
+            ("k -- test 1", "a key and a value"),
+            ("k v true", "-- before a check"),
+            ("k v --", "-- before a check"),
+            ("k -", "a key and a value"),
+            ("k v --failures=1", "needs a check"),
+            ("k v --failures=0 -- true", "--failures"),
+            ("k v --failures=1001 -- true", "--failures"),
+            ("k v --interval=99ms", "--interval"),
+            ("k v --interval=61m", "--interval"),
+            ("k v --ttl=999ms", "--ttl"),
+            ("k" * 8193 + " v", "key"),
+        ):
+            with self.subTest(words[:40]):
+                done = run("announce", *words.split(), env=environment)
+                self.assertEqual(done.returncode, 2)
+                self.assertIn(message, done.stderr)
+        self.assertIn("not available in the shell", run("shell", input="announce k v\n", env=environment).stderr)
+        self.announce("--interval=100ms", "--ttl=1s").prints(f"listed {self.key}")
+
+
+class OwnCluster(Announcing):
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(3 if ANNOUNCERS > 3 else 1, environment=PATIENT))
+        super().setUp()
+
+    def test_it_starts_while_the_cluster_is_down(self):
+        for node in self.cluster.nodes:
+            node.kill()
+        program = self.announce("--timeout=1s", "--interval=1h")
+        program.prints("holdfast: .*; trying again")
+        for node in self.cluster.nodes:
+            node.start()
+        program.prints(f"listed {self.key}")
+
+    def test_passing_checks_make_no_revision(self):
+        flags = FREQUENT if ANNOUNCERS <= 3 else ()
+        programs = []
+        for i in range(ANNOUNCERS):
+            programs.append(self.announce(*flags, "--", "sh", "-c", f"echo $$ >> {i}", key=f"many/{i}"))
+            programs[-1].prints(f"listed many/{i}")
+        revision = self.db.put("before", "")
+        groups = {"an announce": programs, "a node": [node.process for node in self.cluster.nodes]}
+        began, before = time.monotonic(), {name: usage(group) for name, group in groups.items()}
+        for i in 0, ANNOUNCERS - 1:
+            self.wait_runs(str(i))
+        elapsed = time.monotonic() - began
+        for name, group in groups.items():
+            own, children, memory = usage(group)
+            print(
+                f"{name}: {(own - before[name][0]) / elapsed:.3%} of a core, and its children"
+                f" {(children - before[name][1]) / elapsed:.3%}; {memory:.0f} KiB; over {elapsed:.0f} s"
+            )
+        self.assertEqual((self.db.count("many/"), self.db.put("after", "")), (ANNOUNCERS, revision + 1))
+        self.assertEqual([line for program in programs for line in program.lines if line.startswith("unlisted")], [])
+
+
+def usage(processes):
+    """The averages of the processor's seconds, those of ended children, and the proportional memory in KiB."""
+    rows = []
+    for process in processes:
+        proc = pathlib.Path(f"/proc/{process.pid}")
+        ticks = [int(word) for word in (proc / "stat").read_text().rpartition(")")[2].split()[11:15]]
+        memory = int((proc / "smaps_rollup").read_text().partition("Pss:")[2].split()[0])
+        rows.append((sum(ticks[:2]) / os.sysconf("SC_CLK_TCK"), sum(ticks[2:]) / os.sysconf("SC_CLK_TCK"), memory))
+    return [sum(column) / len(rows) for column in zip(*rows)]
+
+
+if __name__ == "__main__":
+    main()
