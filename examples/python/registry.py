@@ -1,23 +1,12 @@
 #!/usr/bin/env python3
-"""A service registry: an instance is listed for as long as its process runs.
+"""Prints the instances of a service, now and after each change.  `holdfast announce` lists them.
 
-registry.py announce web 10.0.0.7:80 [TTL]
 registry.py follow web
 """
 
 import sys
 
 import holdfast
-
-
-def announce(db: holdfast.Client, service: str, address: str, ttl: str = "10") -> None:
-    while True:
-        try:
-            with db.lease(float(ttl)) as lease:
-                db.put(f"services/{service}/{address}", address, lease=lease.id)
-                lease.wait_lost()
-        except (holdfast.LeaseLost, holdfast.Unavailable) as error:
-            print(f"registering again: {error}", file=sys.stderr)
 
 
 def follow(db: holdfast.Client, service: str) -> None:
@@ -36,9 +25,7 @@ def follow(db: holdfast.Client, service: str) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) in (4, 5) and sys.argv[1] == "announce":
-        announce(holdfast.Client(), *sys.argv[2:])
-    elif len(sys.argv) == 3 and sys.argv[1] == "follow":
+    if len(sys.argv) == 3 and sys.argv[1] == "follow":
         follow(holdfast.Client(), sys.argv[2])
     else:
         sys.exit(__doc__)

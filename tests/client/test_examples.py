@@ -26,10 +26,9 @@ class Examples(SharedCluster):
 
     def test_the_registry_example_drops_dead_instances(self):
         follower = self.launch("registry.py", "follow", "web")
-        self.launch("registry.py", "announce", "web", "a:80", "600")
-        second = self.launch("registry.py", "announce", "web", "b:80", TTL)
+        self.db.batch([op.put(f"services/web/{address}", address) for address in ("a:80", "b:80")])
         follower.prints("web: a:80 b:80")
-        second.end()
+        self.db.delete("services/web/b:80")
         wait_for("the dead instance is dropped", lambda: follower.lines[-1] == "web: a:80")
 
     def test_the_jobs_example_runs_each_job_once(self):

@@ -153,10 +153,12 @@ def discovery(test, recipe):
     def registered():
         return [item.text for item in recipe.db.list("services/web/")]
 
+    for heading in "List a service while it is healthy", "Send nginx's requests to the instances":
+        recipe.page.commands(heading)  # test_discovery_recipe.py runs them
     announce, look_up, shown = recipe.try_it()
     healthy, failing = (recipe.start(line, ttl) for line, ttl in zip(announce.splitlines(), (LONG_TTL, SHORT_TTL)))
-    healthy.prints("registered 10.0.0.1:80")
-    failing.prints("registered 10.0.0.2:80")
+    healthy.prints("listed services/web/10.0.0.1:80")
+    failing.prints("listed services/web/10.0.0.2:80")
     with failing.paused():
         recipe.wait("the paused instance is dropped", lambda: registered() == ["10.0.0.1:80"])
     recipe.wait("the instance registers again", lambda: len(registered()) == 2)
@@ -164,7 +166,7 @@ def discovery(test, recipe):
     failing.end()
     yield
     recipe.wait("the dead instance is dropped", lambda: registered() == ["10.0.0.1:80"])
-    test.assertEqual(healthy.lines.count("registered 10.0.0.1:80"), 1)
+    test.assertEqual(healthy.lines.count("listed services/web/10.0.0.1:80"), 1)
     healthy.press_ctrl_c()
 
 

@@ -66,13 +66,13 @@ class Tutorial(unittest.TestCase):
         self.shell.end()
 
     def localize(self, text):
-        """Uses free ports, a shorter time to live, fewer orders, and timeouts that allow for slower elections."""
+        """Uses free ports, more frequent checks, fewer orders, and timeouts that allow for slower elections."""
         text = re.sub(r"localhost:([89]00\d)", lambda match: f"localhost:{self.ports[match[1]]}", text)
         text = re.sub(r"localhost:([89]00\$n)", r"localhost:${port[\1]}", text)
         text = text.replace("seq 100", "seq 10").replace('"$order" = 50', '"$order" = 5')
         text = re.sub(r"(?m)^100$", "10", text)
         text = text.replace("add orders 1", "add orders 1 --timeout=2m")
-        return text.replace("grant 10s", "grant 6s").replace("sleep 3", "sleep 1")
+        return text.replace("holdfast announce", "holdfast announce --interval=1s")
 
     def type(self, commands):
         self.shell.lines.clear()
