@@ -57,7 +57,7 @@ static void print_change(const struct registration *r, enum listing listing,
     char reason[64] = "";
     if (why->status == HEALTH_OVERDUE)
         snprintf(reason, sizeof reason, "the check took more than %s",
-                 DURATION_TEXT(flags->announce.interval_ms));
+                 DURATION_TEXT(flags->announce.interval_ms * 1000));
     else if (why->status != 0)
         snprintf(reason, sizeof reason, "the check failed with the status %d", why->status);
     if (flags->json) {
