@@ -4,6 +4,7 @@
 #include "tests/support/test.h"
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -516,6 +517,33 @@ TEST(a_lock_without_a_limit_on_its_wait_fails_if_no_node_is_available)
     ck_assert_int_eq(r->error, HOLDFAST_TIMEOUT);
     ck_assert_ptr_null(lease);
     holdfast_result_free(r);
+}
+
+static void note_loss(void *is_lost, bool)
+{
+    *(atomic_bool *)is_lost = true;
+}
+
+TEST(a_lock_does_not_outlast_an_outage_whatever_its_flags)
+{
+    struct holdfast_lease_options options = HOLDFAST_LEASE_OPTIONS_INIT;
+    struct holdfast_lease *lease;
+    atomic_bool is_lost = false;
+    options.ttl_ms = 2000;
+    options.flags = HOLDFAST_OUTLAST_OUTAGES;
+    options.lost = note_loss;
+    options.arg = &is_lost;
+    const char *grant = "{\"lease\":\"0123456789abcdef\",\"token\":7,\"key\":\"jobs/1\"}";
+    fake_add(a, (struct fake_step){ .status = 200, .body = grant });
+    fake_add(a, (struct fake_step){ .status = 503, .body = NO_LEADER, .forever = true });
+    fake_add(b, (struct fake_step){ .status = 503, .body = NO_LEADER, .forever = true });
+    open_a_b(2000);
+    struct holdfast_result *r = holdfast_lock(db, holdfast_text("jobs"), &options, &lease);
+    expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
+    holdfast_result_free(r);
+    while (!is_lost)
+        usleep(10 * 1000);
+    holdfast_result_free(holdfast_lease_close(lease));
 }
 
 TEST(without_a_leader_the_caller_gets_a_nodes_error_message)
