@@ -80,7 +80,9 @@ bool subprocess_has_terminal(void)
     if (!subprocess_has_terminal())
         setpgid(0, 0);
     if (invocation->output >= 0) {
-        dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
+        int nothing = open("/dev/null", O_RDONLY | O_CLOEXEC);
+        if (nothing >= 0)
+            dup2(nothing, STDIN_FILENO);
         dup2(invocation->output, STDOUT_FILENO);
         dup2(invocation->output, STDERR_FILENO);
     }
