@@ -65,7 +65,8 @@ dist_bashcompletion_DATA = completion/holdfast
 endif
 # The pages are installed with their folders, and with each file that they link to, so that the links work.
 MANUAL_PAGES = $(wildcard $(addprefix $(srcdir)/,README.md HACKING.md docs/*.md docs/*/*.md clients/*/README.md))
-PICTURES_AND_EXAMPLES = $(wildcard $(addprefix $(srcdir)/,docs/*.png docs/*/*.png examples/*.c examples/python/*.py))
+PICTURES_AND_EXAMPLES = $(wildcard $(addprefix $(srcdir)/,docs/*.png docs/*/*.png examples/*.c examples/python/*.py \
+	examples/go/*.go examples/java/*.java))
 MANUAL_LINK = \]\([-_./[:alnum:]]+
 LINKED_FILES = $(shell grep -ohE '$(MANUAL_LINK)' $(MANUAL_PAGES) | sed 's,^..[./]*,$(srcdir)/,' | \
 	while read -r file; do test ! -f $$file || echo $$file; done)

@@ -2,7 +2,7 @@
 # Provides the programs and sources for tests/conformance; sourced by scripts/check and scripts/bench.
 #
 # Debian's stable release lacks them, so they come from Debian unstable and from conda-forge, as
-# listed in scripts/packages.  Nothing is installed: all of it is unpacked in one folder, about 6 GB
+# listed in scripts/packages.  Nothing is installed: all of it is unpacked in one folder, about 7 GB
 # with Go's build cache, and fetched again only if its list changes.
 
 # Like apt_open, but apt then knows only Debian unstable, from the mirror that this machine uses.

@@ -15,6 +15,8 @@ CODE = re.compile(r'<pre(?: lang="([^"]*)")?><code>(.*?)</code></pre>', re.S)
 LANGUAGES = {
     ".c": "c",
     ".h": "c",
+    ".go": "go",
+    ".java": "java",
     ".js": "js",
     ".mjs": "js",
     ".ts": "ts",

@@ -61,6 +61,7 @@ class ClientPages(unittest.TestCase):
             self.assertTrue(
                 hasattr(self, f"test_{name}")
                 or os.path.exists(f"{TOP}/tests/docs/test_{name}.py")
+                or os.path.exists(f"{TOP}/tests/conformance/test_{name}.py")
                 or not Page(path).blocks,
                 path,
             )

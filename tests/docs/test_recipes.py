@@ -146,6 +146,8 @@ class Recipe:
         for name, block in self.files.items():
             if not name.endswith(self.extension):
                 self.page.used.add(block)  # the test of another language runs it
+        # tests/conformance/test_coredns.py runs these.
+        self.page.used.update(block for block in self.page.blocks if block.heading == "Find instances through DNS")
         return self.page.unused()
 
 
