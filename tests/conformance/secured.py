@@ -1,7 +1,6 @@
 """Three nodes with TLS and tokens."""
 
 import contextlib
-
 import ssl
 
 from programs import run
