@@ -208,7 +208,10 @@ func runNextJob(ctx context.Context, c *Client) error {
 		return err
 	}
 	job := popped.Results[0]
-	value, attempts := append(job.Binary, job.Value...), "attempts/"+job.Key
+	value, attempts := []byte(job.Value), "attempts/"+job.Key
+	if job.Binary != nil {
+		value = job.Binary
+	}
 	ifClaimed := func(steps ...Object) (Response, error) {
 		claimed := Object{"key": job.Claim, "revision": job.ClaimRevision}
 		return c.Call(ctx, "/txn", 0, Object{"if": []Object{claimed}, "then": steps})
