@@ -80,7 +80,7 @@ class Example:
         goes_on()
         counter.end()
         self.assertEqual(counter.lines, [str(number + 1) for number in range(len(counter.lines))])
-        stored = cluster.wait_leader().request("GET", "/stats").json()["state"]["idempotency_keys"]
+        stored = cluster.wait_leader().request("GET", "/stats").json()["raft"]["idempotency_keys"]
         self.assertLess(stored, len(counter.lines) / 2, "the example frees its idempotency keys")
 
     def test_a_write_whose_response_is_lost_is_applied_once(self):
