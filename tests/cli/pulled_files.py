@@ -36,10 +36,11 @@ def set_attribute(path: Path, name: str, value: bytes) -> None:
         raise
 
 
-def acl_of(owner: int, users: dict[int, int], group: int, mask: int) -> bytes:
+def acl_of(owner: int, users: dict[int, int], group: int, mask: int, groups: dict[int, int] | None = None) -> bytes:
     """The entries are those of linux/posix_acl_xattr.h.  Others get nothing."""
     named = ((0x02, permissions, user) for user, permissions in users.items())
-    entries = (0x01, owner, -1), *named, (0x04, group, -1), (0x10, mask, -1), (0x20, 0, -1)
+    named_groups = ((0x08, permissions, gid) for gid, permissions in (groups or {}).items())
+    entries = (0x01, owner, -1), *named, (0x04, group, -1), *named_groups, (0x10, mask, -1), (0x20, 0, -1)
     return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
 
 

@@ -89,7 +89,7 @@ class Record(Pulls):
         self.pulled({"a": b"1"}, {"a": b"2", "tls.key": b"stored"})
         fill(self.target, {"tls.key": b"local"})
         for flags in ["--dry-run"], []:
-            self.assertRegex(self.pull(*flags).stderr, 'replace 1 file that no pull .*/tls.key"')
+            self.assertRegex(self.pull(*flags).stderr, 'replace 1 file whose content no pull .*/tls.key"')
 
     @unittest.skipUnless(succeeds("strace", "true"), "needs strace")
     def test_a_killed_pull_claims_only_what_it_has_written(self) -> None:
@@ -145,11 +145,14 @@ class Record(Pulls):
             self.pull("--permissions=644")
             self.assertEqual(mode_of(self.target / RECORD), record)
 
-    def test_the_record_follows_the_acl_of_its_folder(self) -> None:
+    @needs_root
+    def test_the_record_follows_the_acl_of_its_folder_whoever_pulls(self) -> None:
         self.target.mkdir()
-        set_attribute(self.target, ACL, acl_of(owner=7, users={1001: 7, 1002: 5}, group=1, mask=7))
-        self.pulled({"a": b""}, {})
-        expected = acl_of(owner=4, users={1001: 4, 1002: 0}, group=0, mask=4)
+        set_attribute(self.target, ACL, acl_of(owner=7, users={0: 7, 1002: 5}, group=1, mask=7))
+        os.chown(self.target, 1000, 2000)
+        self.put({"a": b""})
+        self.pull(preexec_fn=as_any_user)
+        expected = acl_of(owner=4, users={1000: 4, 0: 4, 1002: 0}, group=0, mask=4, groups={2000: 0})
         self.assertEqual(os.getxattr(self.target / RECORD, ACL), expected)
 
     def test_only_delete_needs_to_read_the_record(self) -> None:

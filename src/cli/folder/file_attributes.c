@@ -158,18 +158,34 @@ static bool copy_flags(const struct copy *copy)
     return wanted == now || ioctl(copy->to, FS_IOC_SETFLAGS, &wanted) == 0 || fail(copy, "flags");
 }
 
-bool file_attributes_let_writers_read(int folder, int file)
+static struct posix_acl_xattr_entry acl_entry(int tag, bool may_read, uint32_t id)
+{
+    return (struct posix_acl_xattr_entry){ htole16((uint16_t)tag), htole16(may_read ? ACL_READ : 0),
+                                           htole32(id) };
+}
+
+/* The file may have another owner and group than the folder, so those get entries by name. */
+bool file_attributes_let_writers_read(int folder, const struct stat *status, int file)
 {
     enum { ENTRIES_MAX = XATTR_SIZE_MAX / sizeof(struct posix_acl_xattr_entry) };
     struct {
         struct posix_acl_xattr_header header;
-        struct posix_acl_xattr_entry entries[ENTRIES_MAX];
-    } *acl = memory_new(sizeof *acl);
-    ssize_t size = fgetxattr(folder, ACL, acl, sizeof *acl);
-    for (struct posix_acl_xattr_entry *at = acl->entries; at < acl->entries + ENTRIES_MAX; at++)
-        at->e_perm = htole16(le16toh(at->e_perm) & ACL_WRITE ? ACL_READ : 0);
-    bool ok = size > 0 && fsetxattr(file, ACL, acl, (size_t)size, 0) == 0;
-    free(acl);
+        struct posix_acl_xattr_entry entries[ENTRIES_MAX + 2];
+    } *from = memory_new_array(2, sizeof *from), *to = from + 1;
+    ssize_t size = fgetxattr(folder, ACL, from, XATTR_SIZE_MAX);
+    struct posix_acl_xattr_entry *next = to->entries;
+    to->header = from->header;
+    for (const struct posix_acl_xattr_entry *at = from->entries; at->e_tag != 0; at++) {
+        int tag = le16toh(at->e_tag);
+        bool may_write = le16toh(at->e_perm) & ACL_WRITE;
+        *next++ = acl_entry(tag, may_write && tag != ACL_GROUP_OBJ, le32toh(at->e_id));
+        if (tag == ACL_USER_OBJ)
+            *next++ = acl_entry(ACL_USER, may_write, status->st_uid);
+        if (tag == ACL_GROUP_OBJ)
+            *next++ = acl_entry(ACL_GROUP, may_write, status->st_gid);
+    }
+    bool ok = size > 0 && fsetxattr(file, ACL, to, (size_t)((char *)next - (char *)to), 0) == 0;
+    free(from);
     return ok;
 }
 

@@ -4,6 +4,7 @@
 
 #include <base/error_text.h>
 
+#include <sys/stat.h>
 #include <sys/types.h>
 
 /* Gives the open file `to`, which we have just written, the owner, group, permissions, ACL,
@@ -17,6 +18,6 @@ bool file_attributes_copy(int from, int to, mode_t permissions, bool *has_other_
                           struct error_text *why);
 /* Gives `file` an ACL by which exactly those may read it who may write to `folder`.  Returns false
  * if the folder has no ACL, or that fails. */
-bool file_attributes_let_writers_read(int folder, int file);
+bool file_attributes_let_writers_read(int folder, const struct stat *status, int file);
 
 #endif

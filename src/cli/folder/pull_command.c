@@ -76,7 +76,7 @@ static int read_record(struct pull *pull, bool deletes)
                        QUOTED_PATH(&pull->comparison->files, slice_text(PULL_RECORD_NAME)),
                        why.text,
                        pull->record.is_foreign
-                           ? "pull as that file's owner, or without --delete"
+                           ? "pull as that file's owner or without --delete, or remove that file"
                            : "if you remove that file, the next pull starts a new record, with the "
                              "files that have keys");
 }
@@ -167,9 +167,10 @@ static void name_replaced(const struct comparison *c, const struct pull_record *
         }
     }
     if (n > 0)
-        print_failure("the keys replace %s that no pull of %s has written, such as %s",
-                      COUNTED(n, "file"), QUOTED_ROOT(&c->keys),
-                      QUOTED_PATH(&c->files, c->differences[last].name));
+        print_failure(
+            "the keys replace %s whose content no pull of %s is known to have written, such as %s",
+            COUNTED(n, "file"), QUOTED_ROOT(&c->keys),
+            QUOTED_PATH(&c->files, c->differences[last].name));
 }
 
 /* Names the foreign files that keys replace, and those that --delete leaves.  Never refuses. */
@@ -183,7 +184,7 @@ static bool name_foreign(const struct session *session, const struct comparison 
         const struct listed *file = &c->files.items[i];
         if (file->kind != LISTED_FOREIGN && file->kind != LISTED_PROTECTED)
             continue;
-        print_failure("keeping %s, which no pull of %s has written",
+        print_failure("keeping %s, which no pull of %s has written, or which has changed since",
                       QUOTED_PATH(&c->files, file->name), QUOTED_ROOT(&c->keys));
         shown++;
     }

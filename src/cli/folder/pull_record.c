@@ -193,7 +193,7 @@ static bool share_with_writers(int root, int fd)
         return fchmod(fd, mode) == 0;
     bool has_group =
         fchown(fd, folder.st_uid, folder.st_gid) == 0 || fchown(fd, (uid_t)-1, folder.st_gid) == 0;
-    if (has_group && file_attributes_let_writers_read(root, fd))
+    if (file_attributes_let_writers_read(root, &folder, fd))
         return true;
     if (folder.st_mode & S_IWOTH)
         mode |= S_IRGRP | S_IROTH;
