@@ -265,7 +265,8 @@ class AuditedReads(SharedCluster):
         def reload(prefixes):
             self.configure(self.node, prefixes)
             expect_status(self.node.request("POST", "/admin/reload"), 200)
-            return run("doctor", f"--endpoints={self.node.url}", f"--token-file={root_file(self.cluster)}").stdout
+            flags = f"--endpoints={self.node.url}", f"--token-file={root_file(self.cluster)}", "--timeout=1m"
+            return run("doctor", *flags).stdout
 
         self.addCleanup(reload, f"zz,{AUDITED}")
         with self.response("GET", "/watch?key=late/k") as watch:

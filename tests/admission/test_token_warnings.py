@@ -28,7 +28,7 @@ class Warnings(unittest.TestCase):
         self.cluster.environment = {**PATIENT, **self.faults.environment()}
         self.cluster.extra = ("--auth", f"--root-token-file={root_file(self.cluster)}")
         self.cluster.token = ROOT
-        self.node = self.enterContext(self.cluster).wait_ready()
+        self.node = self.enterContext(self.cluster).wait_announced()
         expect_status(set_role(self.node, "app", {"all": True, "access": "read"}), 201)
 
     def token(self, name, **more):
@@ -43,7 +43,8 @@ class Warnings(unittest.TestCase):
 
     def doctor(self):
         """The findings about tokens, without their times and advice."""
-        found = run("doctor", f"--endpoints={self.node.url}", f"--token-file={root_file(self.cluster)}").stdout
+        flags = f"--endpoints={self.node.url}", f"--token-file={root_file(self.cluster)}", "--timeout=1m"
+        found = run("doctor", *flags).stdout
         return [re.sub(r" at \d[^ ,;]+", "", line) for line in re.findall(r"(?m)^warning +tokens: ([^;]*)", found)]
 
     def is_refused(self, token, node=None):
@@ -103,7 +104,11 @@ class Warnings(unittest.TestCase):
         self.start(3)
         brief = self.token("brief", ttl="1s")
         for node in self.cluster.followers():
-            wait_for("the token has ended", lambda: by_grpc(node, "Range", brief, {"key": b"k"})[0][0] == 16)
+            # A request during which the token ends is refused too, but raises no warning.
+            wait_for(
+                "the node has got the token after its end",
+                lambda: by_grpc(node, "Range", brief, {"key": b"k"})[0][0] == 16 and node.status()["token_warnings"],
+            )
         self.assertEqual(self.doctor(), ["brief expired, and was still sent"])
 
 
