@@ -307,6 +307,8 @@ class Options(unittest.TestCase):
         for flags, message in (
             (["--audit-reads=secrets/"], "no effect without audit-log"),
             ([log, "--audit-reads=secrets/*"], "is a pattern"),
+            *(([log, f"--audit-reads={one}"], "quote or bracket") for one in ('"a/"', '["a/"]', "a/,'b/'", "\u201ca/\u201d")),
+            (["--audit-reads=a[1]/,it's/"], "no effect without audit-log"),
             ([log, "--audit-reads=a/ b/"], "one comma between"),
             ([log, "--audit-reads=a/", "--audit-reads=b/"], "is repeated"),
             ([log, "--audit-reads=" + "a" * 1024], "at most 1023 bytes"),

@@ -123,9 +123,15 @@ static bool read_listen_list(const struct flag *flag, const char *text, void *at
     return read_list(text, check_address, at, why);
 }
 
-/* A prefix that was meant as a pattern would silently match no key. */
+/* A pattern, or a prefix in quotes or brackets, would silently match no key. */
 static bool check_prefix(const char *entry, struct error_text *why)
 {
+    static const char *const openers[] = { "\"", "'", "`", "[", "(", "{", "<",
+                                           "\u2018", "\u201c", "\u201e", "\u00ab" };
+    for (size_t i = 0; i < sizeof openers / sizeof openers[0]; i++)
+        if (strncmp(entry, openers[i], strlen(openers[i])) == 0)
+            return reject(why, "%.100s begins with a quote or bracket: write the prefix alone",
+                          entry);
     return strchr(entry, '*') == NULL ||
            reject(why, "\"%.100s\" is a pattern: write how the keys begin, such as secrets/",
                   entry);
