@@ -7,7 +7,9 @@ import itertools
 import json
 import os
 import pathlib
+import socket
 import subprocess
+import time
 import unittest
 
 from support.auth import ROOT, expect_status, make_token, root_file, set_role
@@ -239,6 +241,23 @@ class AuditedReads(SharedCluster):
             self.assertEqual(
                 [(line["key"], line["status"]) for line in self.new_lines()], [(AUDITED + "k", status)] * 2
             )
+
+    def test_a_comparison_that_is_given_up_is_no_refusal(self):
+        guards = [*({"key": f"absent{i}", "exists": False} for i in range(8)), {"key": "secrets/k", "value": {"eq": "no"}}]
+
+        def give_up(pause_s):
+            with contextlib.closing(self.node.connect()) as connection:
+                headers = {"Authorization": f"Bearer {self.token}"}
+                connection.http.request("POST", "/txn?wait=5m", json.dumps({"if": guards}), headers)
+                time.sleep(pause_s)
+                connection.http.sock.shutdown(socket.SHUT_WR)
+                connection.http.sock.recv(1)
+            return [line for line in self.new_lines() if line["identity"]]
+
+        # The node may see the hang-up before it has looked at the token.
+        pauses = itertools.count(0.1, 0.5)
+        (line,) = wait_for("a wait is given up", lambda: give_up(next(pauses)))
+        self.assertEqual((line["status"], line["operations"]), (499, [{"type": "read", "key": "secrets/k"}]))
 
     def test_only_the_node_that_answers_logs(self):
         self.new_lines(self.leader)

@@ -51,6 +51,7 @@ enum {
     /* An AUDIT_BRIEF line lists at most this many operations of a transaction, or permissions of a
      * role. */
     BRIEF_ITEMS = 8,
+    STATUS_GIVEN_UP = 499, /* As in nginx's logs.  No response has it. */
 };
 
 static bool is_refusal(int status)
@@ -615,6 +616,14 @@ void audit_completed_op(struct call *call)
     record(call, status);
 }
 
+/* A cancelled wait fails like an overload, but it is no refusal: its client has learned that the
+ * condition was false.  An unknown client has learned nothing, and must not fill the disk. */
+static bool was_given_up(const struct op *op)
+{
+    return op->cancelled && (op->credential.kind == CREDENTIAL_UNCHECKED ||
+                             (op->identity != NULL && op->identity[0] != '\0'));
+}
+
 void audit_response(struct call *call, int status)
 {
     if (!has_log(call) || call->is_audited)
@@ -625,6 +634,8 @@ void audit_response(struct call *call, int status)
         /* etcd's API (`call->dialect`) answers an unauthenticated client with various statuses,
          * such as 400.  Use 401 for all of them, so that the audit log treats them as refusals. */
         status = 401;
+    if (status == 429 && was_given_up(&call->op))
+        status = STATUS_GIVEN_UP;
     if (is_auditable(call, status))
         record(call, status);
 }
