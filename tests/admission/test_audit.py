@@ -44,7 +44,7 @@ ROUTES = {
     "GET /leases": (ANY_READ, "/leases", None, {}),
     "POST /leases": (ANY_WRITE, "/leases", {"ttl": "1h"}, {}, {"lease": ...}),
     "GET /leases/{lease}": (ANY_READ, f"/leases/{ABSENT}", None, {"lease": ABSENT}),
-    "POST /leases/{lease}/keepalive": (ANY_WRITE, f"/leases/{LEASE}/keepalive", None, {"lease": LEASE}),
+    "POST /leases/{lease}/keepalive": (ANY_WRITE, f"/leases/{ABSENT}/keepalive", None, {"lease": ABSENT}),
     "DELETE /leases/{lease}": (ANY_WRITE, f"/leases/{ABSENT}", None, {"lease": ABSENT}),
     "GET /locks/{lock}": (READ, "/locks/l", None, {"lock": "l"}),
     "POST /locks/{lock}": (WRITE, "/locks/l", {"value": SECRET}, {"lock": "l"}),
@@ -264,6 +264,10 @@ class Audit(SharedCluster):
                     with self.subTest(method=name, identity=identity, by=ask.__name__):
                         ask(self.node, name, token, message)
                         self.check(method.path[1:], identity, kind, *named)
+
+    def test_a_successful_renewal_is_not_logged(self):
+        expect_status(self.send(ROOT, "POST", f"/leases/{LEASE}/keepalive"), 200)
+        self.assertEqual(self.new_lines(), [])
 
     def test_grants_are_logged_with_their_details(self):
         expect_status(set_role(self.node, "granted", *GRANT), 201)

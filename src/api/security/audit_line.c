@@ -74,6 +74,10 @@ static bool is_auditable(const struct call *call, int status)
      * poll. */
     if (status == 202 && (route->class == CLASS_BATCH || call->parameters.resume != 0))
         return false;
+    /* A renewal changes no key, and each holder of a lease sends one every few seconds. */
+    if (status == 200 && call->op.type == OP_KEEPALIVE &&
+        strcmp(route->label, "POST /leases/{lease}/keepalive") == 0)
+        return false;
     /* `holdfast top` and the console ask for statistics every few seconds. */
     if (route != NULL && route->needs == NEEDS_OPERATE && (route->methods & HTTP_GET) != 0)
         return false;
