@@ -170,7 +170,7 @@ static void on_own_counters(struct call *call)
 
 void cluster_stats(struct call *call)
 {
-    metrics_collect(call, false, on_own_counters);
+    metrics_collect(call, on_own_counters);
 }
 
 /* ---- GET /cluster/stats/clients */

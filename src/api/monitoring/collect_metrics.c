@@ -117,12 +117,11 @@ static void on_node_status(struct call *call)
         call_to_main(call, call->worker, visit_main);
 }
 
-void metrics_collect(struct call *call, bool may_operate, void (*finish)(struct call *call))
+void metrics_collect(struct call *call, void (*finish)(struct call *call))
 {
     struct collected *collected = memory_new(sizeof *collected);
     call->ctx = collected;
     collected->finish = finish;
-    collected->may_operate = may_operate;
     call->op.stats = &collected->node;
     call->op.cluster = &collected->cluster;
     call_submit(call, OP_STATUS, on_node_status);

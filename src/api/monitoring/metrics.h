@@ -29,9 +29,6 @@ struct collected {
     struct network_stats network;
     uint64_t loop_cpu_us;
     bool has_network;
-    /* True if the client of /metrics has the permission operate.  Only then may a series name an
-     * identity or a prefix. */
-    bool may_operate;
     uint64_t open, http_cpu_us;
     struct route_counts counts[ROUTES_MAX + 1];
     struct class_counts classes[ROUTE_CLASSES];
@@ -81,6 +78,6 @@ void etcd_metrics_derive(struct collected *collected);
 
 /* Gathers the values of all metrics into a new struct collected, and stores that struct in
  * call->ctx.  Then calls `finish` on the call's thread. */
-void metrics_collect(struct call *call, bool may_operate, void (*finish)(struct call *call));
+void metrics_collect(struct call *call, void (*finish)(struct call *call));
 
 #endif

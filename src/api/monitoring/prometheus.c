@@ -425,11 +425,11 @@ static void put_tokens(FILE *out, const struct collected *collected, size_t at, 
 {
     const struct token_warnings *tokens = &collected->cluster.tokens;
     begin(out, name, "gauge", help);
-    for (uint32_t i = 0; i < tokens->n && (i == 0 || collected->may_operate); i++) {
+    for (uint32_t i = 0; i < tokens->n && (i == 0 || collected->cluster.may_operate); i++) {
         uint64_t time_ms;
         memcpy(&time_ms, (const char *)&tokens->at[i] + at, sizeof time_ms);
         fprintf(out, "%s{identity=\"", name);
-        put_label(out, collected->may_operate ? tokens->at[i].name : "");
+        put_label(out, collected->cluster.may_operate ? tokens->at[i].name : "");
         fprintf(out, "\"} %" PRIu64 "\n", time_ms / 1000);
     }
 }
@@ -519,7 +519,7 @@ static void reply(struct call *call)
     put_messages(out, &collected->node);
     put_requests(out, api, collected);
     put_limits(out);
-    if (collected->may_operate)
+    if (collected->cluster.may_operate)
         put_identities(out, call);
     put_token_warnings(out, collected);
     put_quotas(out, &call->op);
@@ -535,8 +535,10 @@ static void reply(struct call *call)
 /* A node that cannot read its state now still reports all other metrics. */
 static void on_collected(struct call *call)
 {
-    const struct collected *collected = call->ctx;
-    if (!collected->may_operate || collected->node.quotas == 0) {
+    struct collected *collected = call->ctx;
+    if (call->is_probe) /* That port checks no credential. */
+        collected->cluster.may_operate = false;
+    if (!collected->cluster.may_operate || collected->node.quotas == 0) {
         reply(call);
         return;
     }
@@ -545,21 +547,10 @@ static void on_collected(struct call *call)
     call_submit_stale(call, reply);
 }
 
-static void on_permission_checked(struct call *call)
-{
-    call->op.need.areas = 0;
-    metrics_collect(call, call->op.err == OK, on_collected);
-}
-
 /* The permission is checked against this node's own state, because the metrics matter most when
- * there is no leader.  The port for probes asks for no credential, so it never has it. */
+ * there is no leader. */
 void metrics_get(struct call *call)
 {
-    if (call->is_probe) {
-        metrics_collect(call, false, reply);
-        return;
-    }
     call->on_auth_error = NULL;
-    call->op.need.areas = AREA_OPERATE;
-    call_submit(call, OP_STATUS, on_permission_checked);
+    metrics_collect(call, on_collected);
 }

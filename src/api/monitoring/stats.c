@@ -170,5 +170,5 @@ static void reply(struct call *call)
 
 void stats_get(struct call *call)
 {
-    metrics_collect(call, false, reply);
+    metrics_collect(call, reply);
 }
