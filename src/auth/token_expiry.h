@@ -3,7 +3,10 @@
  * A token that was issued for a year deserves a warning in its last week.  One that was issued for
  * an hour ends as planned.  A token's record has only the time of its end, so the node that creates
  * a short-lived token puts a mark into the otherwise random id.  Thus all nodes agree on which
- * tokens are short-lived, also after a restart or a restore. */
+ * tokens are short-lived, also after a restart or a restore.
+ *
+ * The remaining random bits are enough: an id is no secret, and the state machine refuses a token
+ * whose id is in use. */
 #ifndef AUTH_TOKEN_EXPIRY_H
 #define AUTH_TOKEN_EXPIRY_H
 
