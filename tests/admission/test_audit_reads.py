@@ -7,8 +7,10 @@ import itertools
 import json
 import os
 import pathlib
+import shutil
 import socket
 import subprocess
+import tempfile
 import time
 import unittest
 
@@ -299,25 +301,78 @@ class AuditedReads(SharedCluster):
         self.assertEqual(self.node.status()["audit_reads"], [AUDITED, "zz"])
         self.assertNotIn("audit_reads", self.send("GET", "/status", token=self.guest))
 
+    def paste(self, script, folder):
+        variables = {
+            **os.environ,
+            "PATH": PATH,
+            "HOLDFAST_ENDPOINTS": self.node.url,
+            "HOLDFAST_TOKEN_FILE": root_file(self.cluster),
+            "HOLDFAST_TIMEOUT": "1m",
+        }
+        command = ["bash", "-eo", "pipefail", "-c", script]
+        return subprocess.check_output(command, cwd=folder, env=variables, text=True, timeout=HANG_S)
+
     def test_the_recipe(self):
         _, store, query, shown = (block.text for block in Page("docs/recipes/secrets.md").blocks)
-        folder = self.folder(self.node)
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         (folder / "password.txt").write_text(VALUE)
-        variables = {"PATH": PATH, "HOLDFAST_ENDPOINTS": self.node.url, "HOLDFAST_TOKEN_FILE": root_file(self.cluster)}
-
-        def paste(script):
-            return subprocess.check_output(
-                ["bash", "-ec", script], cwd=folder, env=variables, text=True, timeout=HANG_S
-            )
-
-        paste(store)
+        self.paste(store, folder)
         for node in self.cluster.nodes:
             self.new_lines(node)
-        gathered = "".join((self.folder(node) / "audit.log").read_text() for node in self.cluster.nodes)
-        folder /= "gathered"
-        folder.mkdir()
-        (folder / "audit.log").write_text(gathered)
-        self.assertEqual(paste(query).strip(), shown.strip())
+            shutil.copy(self.folder(node) / "audit.log", folder / f"{node.name}-audit.log")
+        self.assertRegex(self.paste(query, folder), rf"(?m)^\d\S+Z {shown.strip().partition(' ')[2]}$")
+
+    def test_the_query_of_the_recipe_finds_each_kind_of_read(self):
+        query = Page("docs/recipes/secrets.md").blocks[2].text
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        # A case is the line of a request, and which of these keys the request reads.
+        keys, cases = ("secrets/k", "secrets/z"), []
+
+        def add(found, request, *words, **more):
+            request(*words, **more)
+            (line,) = self.new_lines()
+            cases.append((line, found))
+
+        def etcd(name, message):
+            by_grpc(self.node, name, self.token, message)
+
+        k, z, both, neither = keys[:1], keys[1:], keys, ()
+        for found, targets in (
+            (k, "/kv/secrets/k /history?key=secrets/k /kv?start=s&end=secrets/z /watch?key=secrets/k&initial=true"),
+            (z, "/kv?start=secrets/l /kv?prefix=secrets/z /kv?prefix=secrets/&start=secrets/z"),
+            (both, "/kv /kv?prefix=sec /history?prefix=secrets/ /watch?prefix=secrets/&initial=true /snapshot"),
+            (neither, "/kv/secrets/ /kv?key=secrets/%FF /locks/secrets/e"),
+        ):
+            for target in targets.split():
+                add(found, self.send, "GET", target)
+        add(k, self.send, "POST", "/batch", {"operations": [{"type": "get", "key": "secrets/k"}]})
+        add(both, self.send, "POST", "/batch", {"operations": [{"type": "list", "prefix": "secrets/"}]})
+        add(z, self.send, "POST", "/txn", {"if": [{"key": "secrets/z", "value": {"eq": "guess"}}]})
+        add(neither, self.send, "POST", "/batch", {"operations": [{"type": "delete", "key": "secrets/z"}]})
+        add(neither, self.send, "DELETE", "/kv/secrets/z")
+        add(neither, self.send, "GET", "/kv/secrets/k", token=self.guest)
+        for found, span in (
+            (k, {"key": b"secrets/k"}),
+            (k, {"key": b"s", "range_end": b"secrets/z"}),
+            (z, {"key": b"secrets/l", "range_end": b"\0"}),
+            (both, {"key": b"s", "range_end": b"s\xff"}),
+        ):
+            add(found, etcd, "Range", span)
+            add(found, etcd, "Txn", {"success": [{"request_range": span}]})
+            add(found, etcd, "Watch", {"create_request": span})
+        put = {"key": b"secrets/k", "value": VALUE.encode()}
+        add(neither, etcd, "Put", put)
+        add(k, etcd, "Put", {**put, "prev_kv": True})
+        add(z, etcd, "DeleteRange", {"key": b"secrets/z", "prev_kv": True})
+        add(both, etcd, "Snapshot", {})
+        # Two requests may have the same time, so number them instead.
+        lines = [json.dumps({**line, "time": str(i)}) for i, (line, _) in enumerate(cases)]
+        (folder / "audit.log").write_text("\n".join([*lines, '{"refusals_left_out":1}']))
+        for key in keys:
+            printed = self.paste(query.replace("secrets/billing/password", key), folder).splitlines()
+            for i, (line, found) in enumerate(cases):
+                with self.subTest(key=key, line=line):
+                    self.assertEqual(f"{i} {line['identity']} 127.0.0.1" in printed, key in found)
 
 
 class Options(unittest.TestCase):
