@@ -8,7 +8,7 @@ import unittest
 
 from support import disk_faults
 from support.auth import ROOT, expect_status, make_token, root_file, set_role
-from support.cluster import PATIENT, Cluster, main, metrics, series, wait_for
+from support.cluster import PATIENT, Cluster, Connection, main, metrics, series, wait_for
 from support.commands import run
 from support.etcd_auth import by_grpc
 
@@ -34,10 +34,10 @@ class Warnings(unittest.TestCase):
     def token(self, name, **more):
         return make_token(self.node, name, "app", **more)["token"]
 
-    def restart_at(self, ahead_ms):
+    def restart_at(self, ahead_ms, *flags):
         self.node.stop()
         self.faults.set(disk_faults.WALL_MS, ahead_ms)
-        self.node.start()
+        self.node.start(*flags)
         self.cluster.wait_ready()
         expect_status(self.node.put("clock", b""), 200)
 
@@ -56,13 +56,18 @@ class Warnings(unittest.TestCase):
         billing = self.token("billing", ttl="337h")
         self.restart_at(7 * DAY_MS)
         self.assertEqual(self.doctor(), [])
-        self.restart_at(7 * DAY_MS + 2 * HOUR_MS)
+        probes = self.cluster.ports.take()
+        self.restart_at(7 * DAY_MS + 2 * HOUR_MS, f"--http-plain=127.0.0.1:{probes}")
         self.assertEqual(self.doctor(), ["billing expires"])
         self.assertIn('holdfast_token_expiry_timestamp_seconds{identity="billing"}', metrics(self.node))
         for path, nameless in ("/metrics", 'expiry_timestamp_seconds{identity=""}'), ("/status", '[{"name":null'):
             shown = self.node.request("GET", path, headers=bearer(lasting)).body.decode()
             self.assertIn(nameless, shown)
             self.assertNotIn("billing", shown)
+        with contextlib.closing(Connection(probes)) as connection:
+            shown = connection.request("GET", "/metrics", headers=bearer(ROOT)).body.decode()
+        self.assertIn('expiry_timestamp_seconds{identity=""}', shown)
+        self.assertNotIn("billing", shown)
 
         self.restart_at(21 * DAY_MS)
         self.assertTrue(self.is_refused(billing[:-4] + "AAAA"))
