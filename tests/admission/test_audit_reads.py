@@ -245,7 +245,10 @@ class AuditedReads(SharedCluster):
             )
 
     def test_a_comparison_that_is_given_up_is_no_refusal(self):
-        guards = [*({"key": f"absent{i}", "exists": False} for i in range(8)), {"key": "secrets/k", "value": {"eq": "no"}}]
+        guards = [
+            *({"key": f"absent{i}", "exists": False} for i in range(8)),
+            {"key": "secrets/k", "value": {"eq": "no"}},
+        ]
 
         def give_up(pause_s):
             with contextlib.closing(self.node.connect()) as connection:
@@ -381,7 +384,10 @@ class Options(unittest.TestCase):
         for flags, message in (
             (["--audit-reads=secrets/"], "no effect without audit-log"),
             ([log, "--audit-reads=secrets/*"], "is a pattern"),
-            *(([log, f"--audit-reads={one}"], "quote or bracket") for one in ('"a/"', '["a/"]', "a/,'b/'", "\u201ca/\u201d")),
+            *(
+                ([log, f"--audit-reads={one}"], "quote or bracket")
+                for one in ('"a/"', '["a/"]', "a/,'b/'", "\u201ca/\u201d")
+            ),
             (["--audit-reads=a[1]/,it's/"], "no effect without audit-log"),
             ([log, "--audit-reads=a/ b/"], "one comma between"),
             ([log, "--audit-reads=a/", "--audit-reads=b/"], "is repeated"),

@@ -14,7 +14,6 @@
 #include <api/monitoring/metrics.h>
 #include <api/monitoring/node_info.h>
 #include <api/respond.h>
-#include <auth/auth.h>
 #include <auth/token_expiry.h>
 #include <base/arithmetic.h>
 #include <base/blob.h>
