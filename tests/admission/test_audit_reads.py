@@ -8,7 +8,6 @@ import json
 import os
 import pathlib
 import shutil
-import socket
 import subprocess
 import tempfile
 import time
@@ -255,9 +254,7 @@ class AuditedReads(SharedCluster):
                 headers = {"Authorization": f"Bearer {self.token}"}
                 connection.http.request("POST", "/txn?wait=5m", json.dumps({"if": guards}), headers)
                 time.sleep(pause_s)
-                connection.http.sock.shutdown(socket.SHUT_WR)
-                connection.http.sock.recv(1)
-            return [line for line in self.new_lines() if line["identity"]]
+            return [line for line in wait_for("the wait has a line", self.new_lines) if line["identity"]]
 
         # The node may see the hang-up before it has looked at the token.
         pauses = itertools.count(0.1, 0.5)
