@@ -91,9 +91,15 @@ func NewClient() (*Client, error) {
 	}
 	const local = "http://localhost:8001,http://localhost:8002,http://localhost:8003"
 	c.nodes = strings.Split(cmp.Or(os.Getenv("HOLDFAST_ENDPOINTS"), local), ",")
-	for _, node := range c.nodes {
+	scheme := "http"
+	for i, node := range c.nodes {
+		if given, address, found := strings.Cut(node, "://"); found {
+			scheme, node = given, address
+		}
+		node = scheme + "://" + node
+		c.nodes[i] = node
 		if !regexp.MustCompile(`^https?://[^/\s]+:\d+$`).MatchString(node) {
-			return nil, errors.New("write each of HOLDFAST_ENDPOINTS in full, as in https://db1:8001")
+			return nil, errors.New("each of HOLDFAST_ENDPOINTS needs a host and a port, as in https://db1:8001,db2:8001")
 		}
 		if c.token != "" && !strings.HasPrefix(node, "https:") {
 			return nil, errors.New("a token needs https:// in HOLDFAST_ENDPOINTS")

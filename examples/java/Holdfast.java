@@ -42,10 +42,14 @@ public final class Holdfast {
         var tokenFile = setting("HOLDFAST_TOKEN_FILE", "");
         token = tokenFile.isEmpty() ? "" : Files.readString(Path.of(tokenFile)).strip();
         var local = "http://localhost:8001,http://localhost:8002,http://localhost:8003";
-        nodes = List.of(setting("HOLDFAST_ENDPOINTS", local).split(",", -1));
-        for (var node : nodes) {
+        nodes = new ArrayList<>();
+        var scheme = "http";
+        for (var entry : setting("HOLDFAST_ENDPOINTS", local).split(",", -1)) {
+            var node = entry.contains("://") ? entry : scheme + "://" + entry;
+            scheme = node.substring(0, node.indexOf("://"));
+            nodes.add(node);
             if (!node.matches("https?://[^/\\s]+:\\d+")) {
-                throw new IOException("write each of HOLDFAST_ENDPOINTS in full, as in https://db1:8001");
+                throw new IOException("each of HOLDFAST_ENDPOINTS needs a host and a port, as in https://db1:8001,db2:8001");
             }
             if (!token.isEmpty() && !node.startsWith("https:")) {
                 throw new IOException("a token needs https:// in HOLDFAST_ENDPOINTS");

@@ -40,6 +40,7 @@ enum {
     LEASE_RENEW_MAX_MS = 15 * 1000,
     LOCK_RENEW_MAX_MS = 1000,
     RENEW_AGAIN_MS = 50,
+    REFUSED_PAUSE_MIN_MS = 250,
     /* The longest single sleep.  The timer of a condition variable stops while the machine is
      * suspended, so the threads wake this often to check how much of the lease is left. */
     SLEEP_MAX_MS = 250,
@@ -182,20 +183,28 @@ static void *renew_loop(void *arg)
     uint64_t interval_ms = min_u64(lease->options.ttl_ms / RENEWALS_PER_TTL,
                                    is_lock ? LOCK_RENEW_MAX_MS : LEASE_RENEW_MAX_MS);
     uint64_t renew_at_left_ms = lease->options.ttl_ms - interval_ms;
-    uint64_t pause_ms = 0;
+    uint64_t pause_ms = 0, backoff_ms = 0, retry_at_ms = 0;
+    unsigned token_version = 0;
     while (sleep_unless_stopped(lease, pause_ms)) {
         uint64_t left_ms = holdfast_lease_left_ms(lease), timeout_ms = time_to_renew_ms(lease);
         if (timeout_ms == 0)
             break;
         if (left_ms > renew_at_left_ms) {
             pause_ms = left_ms - renew_at_left_ms;
+        } else if (monotonic_ms() < retry_at_ms && token_version == handle_token_version(lease->db)) {
+            pause_ms = saturating_sub(retry_at_ms, monotonic_ms());
         } else {
+            token_version = handle_token_version(lease->db);
             struct holdfast_result *r = renew(lease, timeout_ms);
             /* The renewal has also kept alive any claim that the application does not know of. */
             if (r->error == HOLDFAST_OK)
                 holdfast_clean_up(lease->db, (uint32_t)min_u64(interval_ms, lease->db->timeout_ms));
-            holdfast_result_free(r);
             /* A refusal comes at once, and may last for ever. */
+            bool is_refused = r->http_status >= 400 && r->http_status < 500;
+            backoff_ms = is_refused ? max_u64(2 * backoff_ms, REFUSED_PAUSE_MIN_MS) : 0;
+            backoff_ms = min_u64(backoff_ms, LEASE_RENEW_MAX_MS);
+            retry_at_ms = monotonic_ms() + backoff_ms;
+            holdfast_result_free(r);
             pause_ms = left_ms > 0 ? RENEW_AGAIN_MS : SLEEP_MAX_MS;
         }
     }

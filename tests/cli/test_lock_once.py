@@ -17,7 +17,7 @@ import unittest
 from support import ram_disk, stand_in
 from support.auth import ROOT, make_token, root_file, set_role
 from support.cluster import DEFAULT_TIMEOUTS, HANG_S, PROGRAM, Cluster, SharedCluster, env_int, main, wait_for
-from support.commands import Program, run
+from support.commands import Program, run, run_on_terminal
 
 setUpModule = ram_disk.use_in_module
 
@@ -113,6 +113,22 @@ class OneNode(SharedCluster):
         self.assertEqual(outcome(self.machine(once="1s")), RAN)
         wait_for("the new marker expires", lambda: self.db.get("nightly.once") is None)
 
+    def test_a_program_that_cannot_be_started_leaves_no_marker(self):
+        for name, status in ("./missing", 127), ("missing-program", 127), ("/etc/passwd", 126), ("/", 126):
+            self.environment["PATH"] = "/bin:/usr/bin"  # execvp gives 126 if a folder is closed to this user
+            self.assert_fails(self.machine(job=("--", name)), status, f"cannot run {name}: ")
+        self.assertEqual(self.db.count("nightly"), 0)
+        self.assertEqual(outcome(self.machine(job=("--", "sh", "-c", "exit 127"))), (127, ""))
+        self.assertEqual(outcome(self.machine()), SILENT)
+
+    def test_a_terminal_is_told_that_the_job_is_skipped_and_how_to_run_it(self):
+        self.assertEqual(outcome(self.machine()), RAN)
+        status, screen = run_on_terminal("lock", "nightly", "--once=1h", *LONG_TIMES, *JOB, env=self.environment)
+        self.assertEqual(status, 0)
+        self.assertIn("the job is skipped", screen)
+        run(*shlex.split(screen.partition("now: holdfast ")[2]), env=self.environment, check=True)
+        self.assertEqual(outcome(self.machine()), RAN)
+
     def test_the_marker_outlasts_a_killed_holder(self):
         holder = self.machine(job=("--", "sh", "-c", "echo $HOLDFAST_LOCK_KEY; exec sleep 1000"))
         lease = holder.prints(r"nightly/(\w+)")[1]
@@ -130,12 +146,12 @@ class OneNode(SharedCluster):
         locks = {"prefix": "nightly/", "access": "write"}
         set_role(self.node, "cron", locks)
         token = make_token(self.node, "cron", "cron")["token"]
-        self.assert_fails(self.machine(token=token), 2, r"nightly\.once.*--once must")
+        self.assert_fails(self.machine(token=token), 2, r"--once needs the permission write:nightly\.once;")
 
         set_role(self.node, "cron", locks, {"prefix": "nightly.once", "access": "read"})
         with self.before_its_marker(token=token) as first:
             second = self.refused_machine()
-        self.assert_fails(first, 2, r"write .*nightly\.once.*--once must")
+        self.assert_fails(first, 2, r"write .*nightly\.once.*--once needs")
         self.assertEqual(outcome(second), RAN)
 
         self.db.delete("nightly.once")
@@ -144,7 +160,7 @@ class OneNode(SharedCluster):
 
     def test_a_lock_that_is_held_without_a_marker_is_reported(self):
         with self.db.lock("nightly", ttl="1h", value="yesterday"):
-            self.assert_fails(self.machine(times=()), 1, 'the holder is "yesterday"; the job is skipped')
+            self.assert_fails(self.machine(times=["--ttl=1h"]), 1, 'the holder is "yesterday"; the job is skipped')
         self.assertIsNone(self.db.get("nightly.once"))
 
     def test_a_marker_that_never_expires_is_reported(self):

@@ -129,7 +129,8 @@ class Example:
             (urls(cluster), ["work"], 1, "status 403: .*jobs/"),
             (urls(cluster), ["count"], 1, "usage: "),
             ([f"http://{cluster.nodes[0].http_addr}"], ["work"], 1, "a token needs https://"),
-            ([urls(cluster)[0], "8002"], ["work"], 1, "HOLDFAST_ENDPOINTS in full"),
+            ([urls(cluster)[0], "8002"], ["work"], 1, "needs a host and a port"),
+            ([urls(cluster)[0], cluster.nodes[0].http_addr], ["count", "shop/short"], 0, "^1$"),
         ]:
             with self.subTest(output):
                 program = start(endpoints, *arguments)

@@ -7,6 +7,7 @@ import concurrent.futures
 import contextlib
 import os
 import pathlib
+import re
 import shutil
 import signal
 import sys
@@ -15,8 +16,8 @@ import time
 import unittest
 
 from support import ram_disk
-from support.cluster import TOP, Cluster, Connection, main, wait_for
-from support.commands import Program
+from support.cluster import HANG_S, TOP, Cluster, Connection, main, wait_for
+from support.commands import Program, check_interval_ms
 from support.guides import PATH, Page
 
 setUpModule = ram_disk.use_in_module
@@ -25,8 +26,9 @@ PAGE = Page("docs/recipes/discovery.md")
 (ANNOUNCE,) = PAGE.commands("List a service while it is healthy")
 CONFIGURATION, UPSTREAMS, WATCH = PAGE.commands("Send nginx's requests to the instances")
 IS_LONG = "HOLDFAST_LONG_OUTAGE" in os.environ
-TTL_S, OUTAGE_S = (10, 30) if IS_LONG else (5, 10)
-FLAGS = "" if IS_LONG else f"--interval=1s --ttl={TTL_S}s"
+INTERVAL_MS = check_interval_ms(1000)
+TTL_S = 10 if IS_LONG else min(INTERVAL_MS // 100, 30)
+OUTAGE_S = 30 if IS_LONG else TTL_S + 2
 NGINX_FOLDERS = "".join(f"{kind}_temp_path {kind}; " for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
 # Answers each request with its port.
 SERVER = """
@@ -49,13 +51,24 @@ class Discovery(unittest.TestCase):
         self.port, *self.ports = (self.cluster.ports.take() for _ in range(4))
         self.start_nginx()
         self.servers = {port: self.start_server(port) for port in self.ports}
+        self.announcers = []
+        self.replace_announcers(failures=2)
+
+    def replace_announcers(self, failures):
+        flags = "" if IS_LONG else f"--interval={INTERVAL_MS}ms --ttl={TTL_S}s --failures={failures}"
+        for announcer in self.announcers:
+            announcer.end()
         self.announcers = [
-            self.start("exec " + ANNOUNCE.replace("10.0.0.1:80", f"127.0.0.1:{port}").replace(" -- ", f" {FLAGS} -- "))
+            self.start("exec " + ANNOUNCE.replace("10.0.0.1:80", f"127.0.0.1:{port}").replace(" -- ", f" {flags} -- "))
             for port in self.ports
         ]
+        for announcer in self.announcers:
+            announcer.prints("listed .*")
         self.wait_upstreams(self.ports)
+        self.wait_answers(self.ports)
 
     def localize(self, text):
+        text = re.sub(r"_timeout \d+s", f"_timeout {HANG_S}s", text)
         return text.replace("/etc/nginx", str(self.folder)).replace("8080", f"127.0.0.1:{self.port}")
 
     def start(self, commands):
@@ -160,8 +173,13 @@ class Discovery(unittest.TestCase):
         self.assertEqual(set(asking.result()), set(self.ports))
         self.assertEqual(list(self.db.history(prefix="services/")), before)
 
+    def add_wrong_values(self):
+        for name, value in ("a", "not an address"), ("b", "127.0.0.1:1; server 127.0.0.1:2"), ("c", "a\n127.0.0.1:3"):
+            self.db.put(f"services/web/{name}", value)
+        self.watch.prints("skipping services/web/c: .*")
+
     def keep_the_old_list(self):
-        self.db.put("services/web/bad", "not an address")
+        self.db.put("services/web/bad", "127.0.0.1:99999")
         self.watch.prints("holdfast: the command failed .*")
         self.wait_upstreams(self.ports)
         self.watch.lines.clear()
@@ -172,7 +190,9 @@ class Discovery(unittest.TestCase):
         self.wait_answers(self.ports)
 
     def test_nginx_follows_the_servers_and_not_the_outages_of_the_cluster(self):
+        self.add_wrong_values()
         self.leave_and_return()
+        self.replace_announcers(failures=1000)  # From here on, a slow curl must not remove a key.
         self.start_programs()
         self.survive_outages()
         self.keep_the_old_list()

@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 
 from support.cluster import HANG_S, PROGRAM, TOP, wait_for
 
@@ -70,6 +71,13 @@ def failed_start(*flags, environment=None, preexec=None):
 
 def run(*words, timeout=HANG_S, **more):
     return subprocess.run([PROGRAM, *words], capture_output=True, text=True, timeout=timeout, **more)
+
+
+def check_interval_ms(at_least):
+    """An --interval in which a check of `holdfast announce` usually ends, at the present speed of this machine."""
+    began = time.monotonic()
+    run("--version", check=True)
+    return min(max(at_least, round(4000 * (time.monotonic() - began))), 8000)
 
 
 def run_on_terminal(*words, typed="", **more):

@@ -238,14 +238,14 @@ static enum flags_end unknown(const struct flag *flags, uint64_t groups, const c
                        nearest);
     else if (!is_flag_name || (follows_argument && word[1] != '-' && name[1] != '\0'))
         error_text_set(why,
-                       "an argument of %s begins with a dash, but is not one of its flags; if it "
-                       "is a value, put -- before it, and the flags before that; see: holdfast "
-                       "help %s",
+                       "an argument of %s begins with a dash, but is not one of its flags; put -- "
+                       "before that value, or before the program to run, and the flags before the "
+                       "--; see: holdfast help %s",
                        command, command);
     else
         error_text_set(
             why, "%s has no flag %s%s; see: holdfast help %s%s", command, dashes, name, command,
-            word[1] == '-' ? "" : ", and put -- before an argument that begins with a dash");
+            word[1] == '-' ? "" : ", and put -- before a program to run, or a value that begins with a dash");
     return FLAGS_INVALID;
 }
 

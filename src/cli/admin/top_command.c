@@ -24,7 +24,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-enum { REFRESH_MS = 2000, DEFAULT_TIMEOUT_MS = 5000 };
+enum { REFRESH_MS = 2000 };
 
 /* Names come from clients, and must not control the terminal or forge a line. */
 static const char *printable(const char *text, char out[TEXT_SHELL_MAX])
@@ -252,7 +252,7 @@ int client_top(struct session *session, int argc, char **argv)
         return usage_error("the client's name is empty; for all clients, leave it out");
     /* The library gives one node half of the time, and that node must not wait longer for others.
      */
-    uint64_t timeout_ms = flags->timeout_ms > 0 ? flags->timeout_ms : DEFAULT_TIMEOUT_MS;
+    uint64_t timeout_ms = flags->timeout_ms > 0 ? flags->timeout_ms : CLIENT_DEFAULT_TIMEOUT_MS;
     snprintf(start, sizeof start, "/cluster/stats/%s?timeout=%" PRIu64 "ms%s",
              flags->slow ? "slow" : "clients", timeout_ms / 2 + 1, argc > 0 ? "&client=" : "");
     client_path(path, start, argc > 0 ? argv[0] : "", "");

@@ -37,7 +37,7 @@ static int sleep_until(uint64_t end_ms, const sigset_t *signals)
 /* Later runs with these statuses merely fail: a deployment may be replacing the program. */
 static void exit_if_not_runnable(const struct health_result *first)
 {
-    if (first->status == SUBPROCESS_CANNOT_RUN || first->status == SUBPROCESS_NOT_FOUND)
+    if (subprocess_could_not_start(first->status))
         _exit(command_fail(first->status, "the check cannot be run (status %d)%s%.*s",
                            first->status, first->line_size > 0 ? ": " : "", (int)first->line_size,
                            first->line));
@@ -60,8 +60,7 @@ static int follow_health(struct registration *registration, const struct announc
             exit_if_not_runnable(&check.result);
         failures = check.result.status == 0 ? 0 : failures + 1;
         if (failures == 0 || failures >= failures_max)
-            registration_update(registration, failures == 0 ? HEALTH_GOOD : HEALTH_BAD,
-                                &check.result);
+            registration_update(registration, &check.result);
         /* An overdue check is still a subprocess, whose signals must stay blocked. */
         if (check.result.status != HEALTH_OVERDUE)
             number = sleep_until(end_ms, signals);
@@ -76,7 +75,12 @@ static bool has_right_form(const struct words *words, int argc, char **argv)
     if (word_is_literal(value) || word_is_dash(value))
         return false;
     return argc > 2 ? word_is_literal(words_find(words, argv[2]))
-                    : !word_is(words->at[words->n - 1], "--");
+                    : !words_end_with_dashes(words);
+}
+
+/* A check would inherit SIG_IGN. */
+static void ignore_signal(int)
+{
 }
 
 int client_announce(struct session *session, int argc, char **argv)
@@ -93,6 +97,8 @@ int client_announce(struct session *session, int argc, char **argv)
         return usage_error("--failures needs a check, which follows --");
     if (!client_key(flags, argv[0], &key))
         return COMMAND_USAGE;
+    signal(SIGUSR1, ignore_signal);
+    signal(SIGUSR2, ignore_signal);
     sigemptyset(&signals);
     interrupt_add_signals(&signals);
     pthread_sigmask(SIG_BLOCK, &signals, NULL);

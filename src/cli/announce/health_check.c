@@ -55,11 +55,8 @@ static void await_end(struct health_check *check, uint64_t deadline_ms)
         return;
     if (!command->overdue || command->status == 0)
         check->result.status = command->status;
-    /* Searching for leftover processes is too expensive for each run.  Unless they have detached
-     * themselves on purpose, they keep the pipe open. */
     read_output(check);
-    if (command->overdue || read_output(check) != 0)
-        subprocess_stop(command, clock_boot_ms());
+    subprocess_stop(command, clock_boot_ms());
     subprocess_fini(command);
     close(check->output);
     check->is_running = false;

@@ -7,10 +7,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { HEALTH_LINE_MAX = 200, HEALTH_OVERDUE = -1 };
+enum { HEALTH_LINE_MAX = 200, HEALTH_OVERDUE = -1, HEALTH_UNKNOWN = -2 };
 
 struct health_result {
-    int status; /* As in `struct subprocess`, or HEALTH_OVERDUE. */
+    int status; /* As in `struct subprocess`, or HEALTH_OVERDUE, or HEALTH_UNKNOWN. */
     /* The beginning of the last line that was not empty, on standard output or standard error. */
     char line[HEALTH_LINE_MAX];
     size_t line_size;

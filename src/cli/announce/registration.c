@@ -1,9 +1,11 @@
 /* registration.c - reads the key after each check, and writes only if it is not as it should be.
  *
  * The key is ours while it is attached to our lease.  Each write after the first is conditional, so
- * it cannot replace or delete the key of a successor. */
+ * it cannot replace or delete the key of a successor.  A successor always has a lease, so we may
+ * replace or delete a key without one, which would otherwise outlive the service. */
 #include <cli/announce/registration.h>
 
+#include <base/arithmetic.h>
 #include <base/config/command_line.h>
 #include <base/encoding/json.h>
 #include <base/encoding/json_tree.h>
@@ -24,7 +26,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { RETRY_MS = 1000, REPORT_EVERY_MS = 60 * 1000 };
+enum { RETRY_MS = 1000, REFUSED_RETRY_MAX_MS = 15 * 1000, REPORT_EVERY_MS = 60 * 1000 };
 
 enum listing { LISTING_UNKNOWN, LISTED, UNLISTED, REPLACED };
 
@@ -35,8 +37,7 @@ struct registration {
     atomic_bool lease_has_ended;
 
     pthread_mutex_t mutex; /* Protects this group.  Only the thread writes `lease_id`. */
-    enum health health;
-    struct health_result why;
+    struct health_result health;
     char lease_id[sizeof "0123456789abcdef"];
 
     /* Only the thread uses the rest. */
@@ -45,6 +46,17 @@ struct registration {
     enum listing printed;
     uint64_t next_report_ms; /* 0 while requests succeed. */
 };
+
+/* A reader that has stalled must not delay a removal or the exit, so it loses lines instead. */
+static bool can_print(int fd)
+{
+    return poll(&(struct pollfd){ .fd = fd, .events = POLLOUT }, 1, 0) > 0;
+}
+
+static bool can_report(const struct registration *r)
+{
+    return can_print(STDERR_FILENO) && (!r->session->flags.json || can_print(STDOUT_FILENO));
+}
 
 static void print_change(const struct registration *r, enum listing listing,
                          const struct health_result *why)
@@ -86,7 +98,7 @@ static void on_lease_ended(void *arg, bool)
     sem_post(&r->wakeup);
 }
 
-static struct holdfast_result *put_key(struct registration *r)
+static struct holdfast_result *put_key(struct registration *r, struct holdfast_call call)
 {
     if (r->lease == NULL || r->lease_has_ended) {
         struct holdfast_lease_options options = HOLDFAST_LEASE_OPTIONS_INIT;
@@ -104,7 +116,6 @@ static struct holdfast_result *put_key(struct registration *r)
         snprintf(r->lease_id, sizeof r->lease_id, "%s", holdfast_lease_id(r->lease));
         pthread_mutex_unlock(&r->mutex);
     }
-    struct holdfast_call call = r->session->call;
     call.lease = r->lease_id;
     call.conditional = r->was_listed;
     struct holdfast_result *result = holdfast_put(r->session->db, r->key, r->value, &call);
@@ -121,34 +132,34 @@ static struct holdfast_result *reconcile(struct registration *r)
     bool exists = found->error == HOLDFAST_OK;
     if (!exists && strcmp(found->code, "key_not_found") != 0)
         return found;
-    bool is_ours =
-        exists && found->kvs->lease != NULL && strcmp(found->kvs->lease, r->lease_id) == 0;
+    bool has_lease = exists && found->kvs->lease != NULL;
+    bool is_ours = has_lease && strcmp(found->kvs->lease, r->lease_id) == 0;
     call.conditional = true;
     call.if_revision = exists ? found->kvs->revision : 0;
     holdfast_result_free(found);
     r->was_listed |= is_ours; /* The response to a put may have been lost. */
 
     pthread_mutex_lock(&r->mutex);
-    enum health health = r->health;
-    struct health_result why = r->why;
+    struct health_result health = r->health;
     pthread_mutex_unlock(&r->mutex);
-    if (health == HEALTH_UNKNOWN)
+    if (health.status == HEALTH_UNKNOWN)
         return NULL;
-    enum listing listing = health == HEALTH_GOOD ? LISTED : UNLISTED;
-    if (exists && !is_ours && r->was_listed)
+    enum listing listing = health.status == 0 ? LISTED : UNLISTED;
+    if (has_lease && !is_ours && (r->was_listed || listing == UNLISTED))
         listing = REPLACED;
-    bool writes = listing == LISTED ? !is_ours : is_ours;
-    if (writes) {
+    if (listing == LISTED ? !is_ours : listing == UNLISTED && exists) {
         struct holdfast_result *result =
-            is_ours ? holdfast_delete(r->session->db, r->key, &call) : put_key(r);
+            listing == LISTED ? put_key(r, call) : holdfast_delete(r->session->db, r->key, &call);
         if (result->error != HOLDFAST_OK)
             return result;
         holdfast_result_free(result);
-        r->was_listed = true;
+        r->was_listed |= listing == LISTED;
+        r->printed = LISTING_UNKNOWN;
     }
-    if (writes || listing != r->printed)
-        print_change(r, listing, &why);
-    r->printed = listing;
+    if (listing != r->printed && can_print(STDOUT_FILENO)) {
+        print_change(r, listing, &health);
+        r->printed = listing;
+    }
     return NULL;
 }
 
@@ -165,8 +176,8 @@ static void report_failure(struct registration *r, struct holdfast_result *failu
     if (is_race) /* The key or the lease has changed since we read it. */
         return;
     if (!r->was_listed && !connect_should_retry(&(struct connect_retry){ 0 }, failure))
-        exit_now(client_fail(r->session, failure));
-    if (clock_boot_ms() < r->next_report_ms)
+        exit_now(can_report(r) ? client_fail(r->session, failure) : (int)client_status_of(failure));
+    if (clock_boot_ms() < r->next_report_ms || !can_print(STDERR_FILENO))
         return;
     r->next_report_ms = clock_boot_ms() + REPORT_EVERY_MS;
     print_failure("%s; trying again", failure->message);
@@ -174,17 +185,22 @@ static void report_failure(struct registration *r, struct holdfast_result *failu
 
 static void *keep_key(void *arg)
 {
+    uint64_t pause_ms = 0;
     for (struct registration *r = arg;;) {
         while (sem_trywait(&r->wakeup) == 0)
             ;
         struct holdfast_result *failure = reconcile(r);
         if (failure != NULL) {
             report_failure(r, failure);
+            bool is_refused = connect_is_refusal(failure) || failure->http_status == 429;
+            pause_ms = is_refused ? min_u64(2 * pause_ms, REFUSED_RETRY_MAX_MS) : 0;
+            pause_ms = max_u64(pause_ms, RETRY_MS);
             holdfast_result_free(failure);
-            poll(NULL, 0, RETRY_MS);
+            poll(NULL, 0, (int)pause_ms);
             continue;
         }
-        if (r->next_report_ms != 0)
+        pause_ms = 0;
+        if (r->next_report_ms != 0 && can_print(STDERR_FILENO))
             print_failure("requests succeed again");
         r->next_report_ms = 0;
         sem_wait(&r->wakeup);
@@ -200,16 +216,15 @@ struct registration *registration_start(struct session *session, struct holdfast
     r.session = session;
     r.key = key;
     r.value = value;
+    r.health.status = HEALTH_UNKNOWN;
     sem_init(&r.wakeup, 0, 0);
     return thread_start(&thread, "announce", keep_key, &r) ? &r : NULL;
 }
 
-void registration_update(struct registration *r, enum health health,
-                         const struct health_result *why)
+void registration_update(struct registration *r, const struct health_result *health)
 {
     pthread_mutex_lock(&r->mutex);
-    r->health = health;
-    r->why = *why;
+    r->health = *health;
     pthread_mutex_unlock(&r->mutex);
     sem_post(&r->wakeup);
 }
@@ -223,9 +238,9 @@ void registration_exit(struct registration *r)
     client_path(path, "/leases/", r->lease_id, "");
     struct holdfast_result *result = client_request(r->session, "DELETE", path, NULL);
     if (result->error != HOLDFAST_OK && strcmp(result->code, "no_such_lease") != 0)
-        exit_now(client_fail_with(r->session, result, "the key stays until its lease expires"));
+        exit_now(can_report(r) ? client_fail_with(r->session, result, "the key stays until its lease expires") : (int)client_status_of(result));
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
-    if (tree_number(json, "deleted", 0) > 0)
+    if (tree_number(json, "deleted", 0) > 0 && can_print(STDOUT_FILENO))
         print_change(r, UNLISTED, &(struct health_result){ 0 });
     exit_now(COMMAND_OK);
 }

@@ -7,17 +7,14 @@
 #include <cli/session/session.h>
 #include <holdfast/client.h>
 
-enum health { HEALTH_UNKNOWN, HEALTH_GOOD, HEALTH_BAD };
-
 struct registration;
 
 /* Returns NULL if no thread can start.  The thread ends the process if the cluster refuses a
  * request before the key has been written once. */
 struct registration *registration_start(struct session *session, struct holdfast_bytes key,
                                         struct holdfast_bytes value);
-/* Makes the thread compare the key with `health`.  `why` is printed if the key changes. */
-void registration_update(struct registration *registration, enum health health,
-                         const struct health_result *why);
+/* Makes the thread list the key if the status of `health` is 0, and otherwise remove it. */
+void registration_update(struct registration *registration, const struct health_result *health);
 /* Removes the key, unless another process has taken it over, and ends the process. */
 [[noreturn]] void registration_exit(struct registration *registration);
 

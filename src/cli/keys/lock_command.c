@@ -320,7 +320,10 @@ static int hold(struct session *session, int argc, char **argv)
     uint64_t ttl_ms = session->flags.lock_ttl_ms;
     struct lock lock = { .ttl_ms = ttl_ms != 0 ? ttl_ms : DEFAULT_TTL_MS };
     lock.signals = signals_of_a_holder();
-    int status = acquire(&lock, session, argv[0]);
+    /* A machine that lacks the program must not create the marker, which stops the others. */
+    int status = session->flags.once_ms != 0 ? subprocess_find(argv[1]) : COMMAND_OK;
+    if (status == COMMAND_OK)
+        status = acquire(&lock, session, argv[0]);
     if (lock.lease == NULL)
         return status;
     if (session->flags.once_ms == 0 ||

@@ -6,12 +6,14 @@
 #include <base/limits.h>
 #include <base/os/clock.h>
 #include <base/slice.h>
+#include <cli/session/client_flags.h>
 #include <cli/session/output.h>
 
 #include <stdio.h>
 #include <time.h>
+#include <unistd.h>
 
-enum { PAUSE_MS = 250, DEFAULT_TIMEOUT_MS = 5000 };
+enum { PAUSE_MS = 250 };
 
 static struct holdfast_bytes name_marker(const char *name, char out[KEY_SIZE_MAX])
 {
@@ -22,6 +24,9 @@ static struct holdfast_bytes name_marker(const char *name, char out[KEY_SIZE_MAX
 /* Returns the exit status for a marker that another process has created. */
 static int judge_marker(const char *marker, const struct holdfast_kv *found)
 {
+    if (found->expires && isatty(STDERR_FILENO))
+        print_failure("the job is skipped, because it has been started recently; to allow another "
+                      "run now: holdfast delete -- %s", SHELL_WORD(marker));
     if (found->expires)
         return COMMAND_OK;
     return command_fail(COMMAND_FAILED,
@@ -30,17 +35,17 @@ static int judge_marker(const char *marker, const struct holdfast_kv *found)
                         SHELL_WORD(marker));
 }
 
-static int fail_marker(struct session *session, struct holdfast_result *result)
+static int fail_marker(struct session *session, const char *marker, struct holdfast_result *result)
 {
+    char hint[KEY_SIZE_MAX + 128];
     if (result->outcome == HOLDFAST_UNKNOWN)
         return client_fail_with(session, result,
                                 "the job has not run here, but its marker may exist and stop the "
                                 "other machines; if none has run it, run it without --once");
-    if (result->error == HOLDFAST_FORBIDDEN)
-        return client_fail_with(session, result,
-                                "--once must read and write this key, its marker; an administrator "
-                                "can grant write access with: holdfast role set");
-    return client_fail(session, result);
+    if (result->error != HOLDFAST_FORBIDDEN)
+        return client_fail(session, result);
+    snprintf(hint, sizeof hint, "--once needs the permission write:%s; an administrator can grant it with: holdfast role set", marker);
+    return client_fail_with(session, result, hint);
 }
 
 /* Returns true if the marker does not exist.  Otherwise sets the exit status. */
@@ -51,7 +56,7 @@ static bool is_unmarked(struct session *session, const char *name, int *status)
         holdfast_get(session->db, name_marker(name, marker), &session->call);
     bool is_absent = result->error == HOLDFAST_NOT_FOUND;
     if (result->error != HOLDFAST_OK && !is_absent) {
-        *status = fail_marker(session, result);
+        *status = fail_marker(session, marker, result);
         return false;
     }
     if (!is_absent)
@@ -68,7 +73,7 @@ struct holdfast_result *lock_once_acquire(struct session *session, const char *n
                                           struct holdfast_lease **out, int *status)
 {
     uint64_t timeout_ms = session->call.timeout_ms;
-    uint64_t patience_ms = timeout_ms != 0 ? timeout_ms : DEFAULT_TIMEOUT_MS;
+    uint64_t patience_ms = timeout_ms != 0 ? timeout_ms : CLIENT_DEFAULT_TIMEOUT_MS;
     struct holdfast_result *result = NULL;
     for (uint64_t paused_ms = 0; is_unmarked(session, name, status); paused_ms += PAUSE_MS) {
         if (paused_ms >= patience_ms)
@@ -118,7 +123,7 @@ bool lock_once_mark(struct session *session, const char *name, struct holdfast_l
             result->outcome = HOLDFAST_UNKNOWN; /* The earlier write is still in doubt. */
     }
     if (result->error != HOLDFAST_OK) {
-        *status = fail_marker(session, result);
+        *status = fail_marker(session, marker, result);
         return false;
     }
     const struct holdfast_kv *found =

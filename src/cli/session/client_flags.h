@@ -10,6 +10,8 @@
 #include <holdfast/client.h>
 #include <tools/connect.h>
 
+enum { CLIENT_DEFAULT_TIMEOUT_MS = 5000 }; /* What libholdfast uses without --timeout. */
+
 /* The flags of `holdfast bench`.  A flag that was not given and has no default is 0. */
 struct bench_plan {
     size_t kind; /* The kind of requests to send, as an enum bench_kind. */

@@ -37,6 +37,8 @@ static void reap_children(struct keeper_state *state, pid_t parent)
             return;
         if (pid != state->command || state->ended)
             continue;
+        siginfo_t info;
+        state->is_alone = waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) != 0;
         state->how = how;
         state->stopped = WIFSTOPPED(how);
         state->ended = WIFEXITED(how) || WIFSIGNALED(how);

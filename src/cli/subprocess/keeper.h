@@ -29,6 +29,7 @@ struct keeper_state {
      * SIGCHLD. */
     atomic_bool ended;
     atomic_int how;
+    atomic_bool is_alone; /* Once `ended` is true: the command has left no process behind. */
 };
 
 /* Starts a keeper, whose child calls `run`, which must not return.  The child has all signals

@@ -18,10 +18,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -46,6 +49,32 @@ static sigset_t awaited_signals(void)
 
 /* ---- starting */
 
+static int fail_to_run(const char *program, int error)
+{
+    int status = error == ENOENT ? SUBPROCESS_NOT_FOUND : SUBPROCESS_CANNOT_RUN;
+    return command_fail(status, "cannot run %s: %s", program, strerror(error));
+}
+
+int subprocess_find(const char *program)
+{
+    const char *path = strchr(program, '/') != NULL ? "" : getenv("PATH");
+    int error = ENOENT;
+    for (path = path != NULL ? path : "/bin:/usr/bin";; path++) {
+        char file[PATH_MAX];
+        struct stat about;
+        int size = (int)strcspn(path, ":");
+        snprintf(file, sizeof file, "%.*s%s%s", size, path, size > 0 ? "/" : "", program);
+        bool exists = stat(file, &about) == 0;
+        if (exists && S_ISREG(about.st_mode) && access(file, X_OK) == 0)
+            return 0;
+        if (exists || errno == EACCES)
+            error = EACCES;
+        path += size;
+        if (*path == '\0')
+            return fail_to_run(program, error);
+    }
+}
+
 void subprocess_become(char **argv, const struct subprocess_variable *variables)
 {
     sigset_t none;
@@ -56,8 +85,7 @@ void subprocess_become(char **argv, const struct subprocess_variable *variables)
     for (const struct subprocess_variable *v = variables; v->name != NULL; v++)
         setenv(v->name, v->value, 1);
     execvp(argv[0], argv);
-    int status = errno == ENOENT ? SUBPROCESS_NOT_FOUND : SUBPROCESS_CANNOT_RUN;
-    _exit(command_fail(status, "cannot run %s: %s", argv[0], strerror(errno)));
+    _exit(fail_to_run(argv[0], errno));
 }
 
 struct invocation {
@@ -93,7 +121,7 @@ static bool start(struct subprocess *command, struct invocation invocation, uint
 {
     const sigset_t signals = awaited_signals();
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
-    *command = (struct subprocess){ 0 };
+    *command = (struct subprocess){ .drops_user_signals = invocation.output >= 0 };
     command->shared = mmap(NULL, sizeof *command->shared, PROT_READ | PROT_WRITE,
                            MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     require_memory(command->shared != MAP_FAILED);
@@ -212,6 +240,8 @@ static bool has_signal_in(pid_t pid, enum process_field field, int signal)
 static void pass_signal(struct subprocess *command, const siginfo_t *info)
 {
     int signal = info->si_signo;
+    if (command->drops_user_signals && (signal == SIGUSR1 || signal == SIGUSR2))
+        return;
     pid_t pid = running_pid(command), group = pid != 0 ? getpgid(pid) : getpgrp();
     uint64_t now_ms = clock_boot_ms();
     if (interrupt_is_stop_signal(signal) && !has_signal_in(pid, PROCESS_IGNORED_SIGNALS, signal)) {
@@ -293,6 +323,8 @@ void subprocess_stop(struct subprocess *command, uint64_t kill_ms)
     command->shared->deadline_ms = kill_ms;
     if (command->ended) {
         pass_signals(command, 0); /* We may have seen the end before the Ctrl-C that caused it. */
+        if (command->shared->is_alone)
+            return;
         process_tree_signal(&command->tree, SIGTERM, 0, &command->group_interruption);
     } else {
         signal_all(command, SIGTERM);

@@ -22,6 +22,11 @@
 /* The exit statuses that a shell gives in these cases. */
 enum { SUBPROCESS_CANNOT_RUN = 126, SUBPROCESS_NOT_FOUND = 127 };
 
+static inline bool subprocess_could_not_start(int status)
+{
+    return status == SUBPROCESS_CANNOT_RUN || status == SUBPROCESS_NOT_FOUND;
+}
+
 struct keeper_state;
 
 struct subprocess {
@@ -42,6 +47,7 @@ struct subprocess {
     sigset_t early;        /* These signals were pending before the command ran. */
     int stop_signal;       /* It has arrived, and this process has not yet stopped for it. */
     bool stops_by_default; /* The command does not catch `stop_signal`. */
+    bool drops_user_signals;
     struct sent_signal group_interruption;
 };
 
@@ -52,13 +58,18 @@ struct subprocess_variable {
 /* Returns true if this process has a terminal that has not hung up. */
 bool subprocess_has_terminal(void);
 
+/* Returns 0 if `program` names an executable file, as execvp(3) searches for it.  Otherwise prints
+ * an error, and returns the status with which the command would end. */
+int subprocess_find(const char *program);
+
 /* Starts the command with our environment plus `variables`, which ends with a NULL name.  Its
  * processes get SIGKILL at `deadline_ms`, which may be UINT64_MAX.  Prints an error and returns
  * false if no process can be created.  Blocks the signals that we pass on, and leaves them blocked.
  */
 bool subprocess_start(struct subprocess *command, char **argv,
                       const struct subprocess_variable *variables, uint64_t deadline_ms);
-/* Like subprocess_start, but the command has no input, and both its outputs go to `output`. */
+/* Like subprocess_start, but the command has no input, both its outputs go to `output`, and SIGUSR1
+ * and SIGUSR2 are not passed on. */
 bool subprocess_start_into(struct subprocess *command, char **argv, int output,
                            uint64_t deadline_ms);
 /* Like subprocess_start, but the command takes the place of this process. */

@@ -82,7 +82,7 @@ void watch_runs(struct session *session, const struct holdfast_watch *watch, cha
     for (bool is_first = true;; is_first = false) {
         trigger_await(&trigger);
         int status = run_once(argv);
-        bool cannot_start = status == SUBPROCESS_CANNOT_RUN || status == SUBPROCESS_NOT_FOUND;
+        bool cannot_start = subprocess_could_not_start(status);
         if ((is_first && cannot_start) || (status == 128 + SIGPIPE && closed_pipe_is_closed()))
             trigger_exit(status);
         if (status == 0)
