@@ -191,7 +191,8 @@ static void *renew_loop(void *arg)
             break;
         if (left_ms > renew_at_left_ms) {
             pause_ms = left_ms - renew_at_left_ms;
-        } else if (monotonic_ms() < retry_at_ms && token_version == handle_token_version(lease->db)) {
+        } else if (monotonic_ms() < retry_at_ms &&
+                   token_version == handle_token_version(lease->db)) {
             pause_ms = saturating_sub(retry_at_ms, monotonic_ms());
         } else {
             token_version = handle_token_version(lease->db);

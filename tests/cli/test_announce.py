@@ -254,7 +254,7 @@ class OneNode(WithTokens):
             ("k -- test 1", "a key and a value"),
             ("k v true", "-- before a check"),
             ("k v curl -fsS x", "before the program to run"),
-            ("k v curl -f x", "before a program to run"),
+            ("k v curl -z x", "before a program to run"),
             ("k v --", "-- before a check"),
             ("k -", "a key and a value"),
             ("k v --failures=1", "needs a check"),

@@ -245,7 +245,9 @@ static enum flags_end unknown(const struct flag *flags, uint64_t groups, const c
     else
         error_text_set(
             why, "%s has no flag %s%s; see: holdfast help %s%s", command, dashes, name, command,
-            word[1] == '-' ? "" : ", and put -- before a program to run, or a value that begins with a dash");
+            word[1] == '-'
+                ? ""
+                : ", and put -- before a program to run, or a value that begins with a dash");
     return FLAGS_INVALID;
 }
 

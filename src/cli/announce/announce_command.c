@@ -74,8 +74,7 @@ static bool has_right_form(const struct words *words, int argc, char **argv)
     struct word value = words_find(words, argv[1]);
     if (word_is_literal(value) || word_is_dash(value))
         return false;
-    return argc > 2 ? word_is_literal(words_find(words, argv[2]))
-                    : !words_end_with_dashes(words);
+    return argc > 2 ? word_is_literal(words_find(words, argv[2])) : !words_end_with_dashes(words);
 }
 
 /* A check would inherit SIG_IGN. */

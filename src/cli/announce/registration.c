@@ -238,7 +238,9 @@ void registration_exit(struct registration *r)
     client_path(path, "/leases/", r->lease_id, "");
     struct holdfast_result *result = client_request(r->session, "DELETE", path, NULL);
     if (result->error != HOLDFAST_OK && strcmp(result->code, "no_such_lease") != 0)
-        exit_now(can_report(r) ? client_fail_with(r->session, result, "the key stays until its lease expires") : (int)client_status_of(result));
+        exit_now(can_report(r)
+                     ? client_fail_with(r->session, result, "the key stays until its lease expires")
+                     : (int)client_status_of(result));
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
     if (tree_number(json, "deleted", 0) > 0 && can_print(STDOUT_FILENO))
         print_change(r, UNLISTED, &(struct health_result){ 0 });

@@ -26,7 +26,8 @@ static int judge_marker(const char *marker, const struct holdfast_kv *found)
 {
     if (found->expires && isatty(STDERR_FILENO))
         print_failure("the job is skipped, because it has been started recently; to allow another "
-                      "run now: holdfast delete -- %s", SHELL_WORD(marker));
+                      "run now: holdfast delete -- %s",
+                      SHELL_WORD(marker));
     if (found->expires)
         return COMMAND_OK;
     return command_fail(COMMAND_FAILED,
@@ -44,7 +45,10 @@ static int fail_marker(struct session *session, const char *marker, struct holdf
                                 "other machines; if none has run it, run it without --once");
     if (result->error != HOLDFAST_FORBIDDEN)
         return client_fail(session, result);
-    snprintf(hint, sizeof hint, "--once needs the permission write:%s; an administrator can grant it with: holdfast role set", marker);
+    snprintf(hint, sizeof hint,
+             "--once needs the permission write:%s; an administrator can grant it with: holdfast "
+             "role set",
+             marker);
     return client_fail_with(session, result, hint);
 }
 

@@ -33,8 +33,9 @@ static void check_refusals(struct report *report, const cJSON *answer)
         if (refused == 0 || is_denied || is_others(client) || ++n > NAMED_MAX)
             continue;
         warning(report, "clients",
-                strstr(limit, "wrong tokens") != NULL ? "give it a valid token, or stop it" :
-                "let it use less, or raise the limit; to see its load: holdfast top",
+                strstr(limit, "wrong tokens") != NULL
+                    ? "give it a valid token, or stop it"
+                    : "let it use less, or raise the limit; to see its load: holdfast top",
                 "%s was refused %s in the last minute (limit: %s)",
                 tree_text_or_empty(client, "client"), COUNTED(refused, "time"),
                 limit[0] != '\0' ? limit : "unknown");
