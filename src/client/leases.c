@@ -204,7 +204,10 @@ static void *renew_loop(void *arg)
             bool is_refused = r->http_status >= 400 && r->http_status < 500;
             backoff_ms = is_refused ? max_u64(2 * backoff_ms, REFUSED_PAUSE_MIN_MS) : 0;
             backoff_ms = min_u64(backoff_ms, LEASE_RENEW_MAX_MS);
-            retry_at_ms = monotonic_ms() + backoff_ms;
+            /* It may also end just in time, so no pause takes all that is left. */
+            uint64_t most_ms =
+                left_ms > 0 ? max_u64(left_ms / 2, REFUSED_PAUSE_MIN_MS) : backoff_ms;
+            retry_at_ms = monotonic_ms() + min_u64(backoff_ms, most_ms);
             holdfast_result_free(r);
             pause_ms = left_ms > 0 ? RENEW_AGAIN_MS : SLEEP_MAX_MS;
         }

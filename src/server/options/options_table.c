@@ -126,8 +126,8 @@ static bool read_listen_list(const struct flag *flag, const char *text, void *at
 /* A pattern, or a prefix in quotes or brackets, would silently match no key. */
 static bool check_prefix(const char *entry, struct error_text *why)
 {
-    static const char *const openers[] = { "\"", "'", "`", "[", "(", "{", "<",
-                                           "\u2018", "\u201c", "\u201e", "\u00ab" };
+    static const char *const openers[] = { "\"", "'",      "`",      "[",      "(",     "{",
+                                           "<",  "\u2018", "\u201c", "\u201e", "\u00ab" };
     for (size_t i = 0; i < sizeof openers / sizeof openers[0]; i++)
         if (strncmp(entry, openers[i], strlen(openers[i])) == 0)
             return reject(why, "%.100s begins with a quote or bracket: write the prefix alone",
