@@ -20,10 +20,10 @@ from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from typing import Any
 
-from support import releases, stand_in
-from support.auth import ROOT, make_token, root_file, set_role
 from pulled_files import as_any_user
 
+from support import releases, stand_in
+from support.auth import ROOT, make_token, root_file, set_role
 from support.cluster import HANG_S, PROGRAM, Cluster, Node, SharedCluster, env_int, main, wait_for
 from support.commands import Program, run, run_on_terminal
 

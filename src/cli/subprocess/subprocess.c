@@ -9,6 +9,7 @@
 #include <cli/subprocess/subprocess.h>
 
 #include <base/arithmetic.h>
+#include <base/blob.h>
 #include <base/config/command_line.h>
 #include <base/os/clock.h>
 #include <base/panic.h>
@@ -58,21 +59,21 @@ static int fail_to_run(const char *program, int error)
 int subprocess_find(const char *program)
 {
     const char *path = strchr(program, '/') != NULL ? "" : getenv("PATH");
+    char *folders = memory_strdup(path != NULL ? path : "/bin:/usr/bin"), *rest = folders;
     int error = ENOENT;
-    for (path = path != NULL ? path : "/bin:/usr/bin";; path++) {
+    while (rest != NULL && error != 0) {
+        const char *folder = strsep(&rest, ":");
         char file[PATH_MAX];
         struct stat about;
-        int size = (int)strcspn(path, ":");
-        snprintf(file, sizeof file, "%.*s%s%s", size, path, size > 0 ? "/" : "", program);
+        snprintf(file, sizeof file, "%s%s%s", folder, folder[0] != '\0' ? "/" : "", program);
         bool exists = stat(file, &about) == 0;
         if (exists && S_ISREG(about.st_mode) && access(file, X_OK) == 0)
-            return 0;
-        if (exists || errno == EACCES)
+            error = 0;
+        else if (exists || errno == EACCES)
             error = EACCES;
-        path += size;
-        if (*path == '\0')
-            return fail_to_run(program, error);
     }
+    free(folders);
+    return error == 0 ? 0 : fail_to_run(program, error);
 }
 
 void subprocess_become(char **argv, const struct subprocess_variable *variables)
