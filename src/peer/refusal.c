@@ -53,6 +53,8 @@ void refusal_encode(const struct refusal *refusal, struct json *out)
         json_text(out, "lineage", lineage);
         json_text(out, "raft_addr", refusal->raft_addr);
     }
+    if (refusal->lineage.purpose != PURPOSE_UNSTATED)
+        json_text(out, "purpose", recovery_purpose_name(refusal->lineage.purpose));
     json_close(out, '}');
     json_close(out, '}');
 }
@@ -68,6 +70,7 @@ static void read_fields(const cJSON *error, struct refusal *out)
     uint64_t voters = tree_number(error, "voters", 0);
     out->voters = voters <= VOTERS_MAX ? (uint32_t)voters : 0;
     out->cause = removal_parse(tree_text_or_empty(error, "cause"));
+    out->lineage.purpose = recovery_purpose_of(tree_text_or_empty(error, "purpose"));
     if (!lineage_parse(tree_text_or_empty(error, "lineage"), &out->lineage))
         out->lineage = (struct lineage){ 0 };
     const char *raft_addr = tree_text_or_empty(error, "raft_addr");

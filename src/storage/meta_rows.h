@@ -21,6 +21,8 @@
  *   - The log's row also holds the time of the latest restore or recovery.
  *   - The state's row exists so that backups include the id. */
 #define META_LINEAGE "lineage"
+/* The name of the lineage's enum recovery_purpose.  Only the log has this row. */
+#define META_PURPOSE "purpose"
 
 /* This row exists only in the log of a witness. */
 #define META_WITNESS "witness"

@@ -52,10 +52,28 @@ uint64_t cluster_id_of(const raft_id *ids, uint32_t n)
     return cluster != 0 ? cluster : 1;
 }
 
+static const char *const PURPOSE_NAMES[] = { [PURPOSE_UNSTATED] = "",
+                                             [PURPOSE_TAKE_OVER] = "take-over",
+                                             [PURPOSE_COPY] = "copy" };
+
+const char *recovery_purpose_name(enum recovery_purpose purpose)
+{
+    return PURPOSE_NAMES[purpose];
+}
+
+enum recovery_purpose recovery_purpose_of(const char *name)
+{
+    for (enum recovery_purpose purpose = PURPOSE_TAKE_OVER; purpose <= PURPOSE_COPY; purpose++)
+        if (strcmp(name, PURPOSE_NAMES[purpose]) == 0)
+            return purpose;
+    return PURPOSE_UNSTATED;
+}
+
 struct lineage lineage_next(struct lineage old, uint64_t written_ms, uint64_t now_ms)
 {
     uint64_t latest_ms = written_ms > old.founded_ms ? written_ms : old.founded_ms;
-    return (struct lineage){ old.origin, now_ms > latest_ms ? now_ms : latest_ms + 1 };
+    return (struct lineage){ .origin = old.origin,
+                             .founded_ms = now_ms > latest_ms ? now_ms : latest_ms + 1 };
 }
 
 bool lineage_supersedes(struct lineage newer, struct lineage older)

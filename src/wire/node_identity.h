@@ -20,6 +20,17 @@ raft_id id_of_address(const char *raft_addr);
  * `ids` does not matter. */
 uint64_t cluster_id_of(const raft_id *ids, uint32_t n);
 
+/* What the operator has told `holdfast recover` that the new cluster is for. */
+enum recovery_purpose {
+    PURPOSE_UNSTATED,  /* Also for every cluster that was not recovered. */
+    PURPOSE_TAKE_OVER, /* It replaces the old cluster, even if that one is intact. */
+    PURPOSE_COPY,      /* It replaces nothing. */
+};
+/* Returns "take-over", "copy", or "" for PURPOSE_UNSTATED. */
+const char *recovery_purpose_name(enum recovery_purpose purpose);
+/* Returns PURPOSE_UNSTATED for a name that this release does not know. */
+enum recovery_purpose recovery_purpose_of(const char *name);
+
 /* Says where a cluster's data originally came from, and when the cluster took that data over.
  * `holdfast recover` and `holdfast restore` create a new cluster that has the same `origin` as the
  * old one, but a later `founded_ms`.  By comparing two lineages, a node of the old cluster can tell
@@ -29,6 +40,8 @@ struct lineage {
     uint64_t origin;
     /* The wall-clock time of the recovery or restore, or 0 for the original cluster. */
     uint64_t founded_ms;
+    /* Not part of the lineage's text.  Files and messages have it beside that, as `purpose`. */
+    enum recovery_purpose purpose;
 };
 enum { LINEAGE_TEXT_MAX = 40 };
 

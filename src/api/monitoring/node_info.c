@@ -82,6 +82,8 @@ void info_write_cluster(struct json *out, const struct identity *identity)
     lineage_text(identity->lineage, lineage);
     if (identity->lineage.founded_ms != 0)
         json_text(out, "lineage", lineage);
+    if (identity->lineage.purpose != PURPOSE_UNSTATED)
+        json_text(out, "purpose", recovery_purpose_name(identity->lineage.purpose));
 }
 
 void info_write_timeline(struct json *out, const struct node_status *status)

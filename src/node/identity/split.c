@@ -74,11 +74,11 @@ const struct other_cluster *split_other_cluster(const struct node *node)
 /* ---- on a member of the new cluster */
 
 /* Nothing is added while our cluster still waits for its initial members.  Our cluster cannot
- * serve yet, so the old cluster has no reason to stop. */
+ * serve yet, so the old cluster has no reason to stop.  Nor has it one if ours is only a copy. */
 void split_refuse(struct node *node, const struct envelope *envelope, struct refusal *refusal)
 {
     const struct lineage *lineage = &node->config.identity.lineage;
-    if (lineage->founded_ms == 0 || configs_bootstrapping(node))
+    if (lineage->founded_ms == 0 || lineage->purpose == PURPOSE_COPY || configs_bootstrapping(node))
         return;
     refusal->lineage = *lineage;
     snprintf(refusal->raft_addr, sizeof refusal->raft_addr, "%s", node->config.identity.raft_addr);
@@ -89,20 +89,26 @@ void split_refuse(struct node *node, const struct envelope *envelope, struct ref
 
 /* ---- on a member of the old cluster */
 
-/* Returns true if the peer is a voter, and `peer->raft_addr` is the address that the cluster has on
- * record for that voter: the one that the voter has announced in a log entry or, failing that, the
- * one in the Raft configuration.  `peer->raft_addr` alone cannot be trusted: it comes from the
- * peer's own messages, which could come from a copy of the voter's data directory on another
+/* Returns true if the peer is a member, and `peer->raft_addr` is the address that the cluster has
+ * on record for that member: the one that the member has announced in a log entry or, failing that,
+ * the one in the Raft configuration.  `peer->raft_addr` alone cannot be trusted: it comes from the
+ * peer's own messages, which could come from a copy of the member's data directory on another
  * machine. */
-static bool is_voter_at_configured_address(const struct node *node, const struct peer *peer)
+static bool is_member_at_configured_address(const struct node *node, const struct peer *peer)
 {
     const struct configuration *current = configs_current(node);
     const struct member_info *announced = statemachine_member(node->sm, peer->id);
-    if (!configs_is_voter(node, peer->id))
+    if (configuration_slot(current, peer->id) < 0)
         return false;
     if (announced != NULL)
         return slice_equal(announced->raft_addr, slice_text(peer->raft_addr));
     return strcmp(current->raft_addr[configuration_slot(current, peer->id)], peer->raft_addr) == 0;
+}
+
+/* A learner is where operators make copies, so its address counts only after a take-over. */
+static bool may_replace_us_at(const struct node *node, raft_id id, struct lineage newer)
+{
+    return configs_is_voter(node, id) || newer.purpose == PURPOSE_TAKE_OVER;
 }
 
 void split_on_refused(struct node *node, raft_id by, const struct refusal *refusal)
@@ -110,7 +116,8 @@ void split_on_refused(struct node *node, raft_id by, const struct refusal *refus
     struct split *split = node->split;
     const struct peer *peer = peers_find(node, by);
     if (peer == NULL || configs_bootstrapping(node) ||
-        !is_voter_at_configured_address(node, peer) ||
+        !is_member_at_configured_address(node, peer) ||
+        !may_replace_us_at(node, by, refusal->lineage) ||
         !lineage_supersedes(refusal->lineage, identity_lineage(&node->config.identity)))
         return;
     const struct other_cluster *known = split_other_cluster(node);
@@ -167,8 +174,8 @@ static void end_fence(struct node *node, const char *reason)
 }
 
 /* This node stopped serving because a newer cluster answered at `split->newer_addr`, the address of
- * one of our voters.  Returns true if the newer cluster has gone silent, and our own voter answers
- * at that address again. */
+ * one of our members.  Returns true if the newer cluster has gone silent, and our own member
+ * answers at that address again. */
 static bool has_voter_returned(const struct node *node)
 {
     const struct split *split = node->split;
@@ -178,7 +185,7 @@ static bool has_voter_returned(const struct node *node)
     uint64_t silent_from_us = split->newer_last_heard_us + 1000 * node_election_ms(node);
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
         if (strcmp(peer->raft_addr, split->newer_addr) == 0 &&
-            is_voter_at_configured_address(node, peer)) {
+            is_member_at_configured_address(node, peer)) {
             /* Require that the peer has answered a message that this node sent to `newer_addr`.  An
              * incoming connection would not prove that the peer runs there, because its sender can
              * claim any address. */

@@ -83,6 +83,7 @@ static void write_request(struct json *json, const struct process *process, uint
 static bool read_cluster(const cJSON *json, struct identity *identity)
 {
     const char *lineage = tree_text(json, "lineage");
+    identity->lineage.purpose = recovery_purpose_of(tree_text_or_empty(json, "purpose"));
     return answer_id(json, "cluster_id", &identity->cluster) &&
            (lineage == NULL || lineage_parse(lineage, &identity->lineage));
 }

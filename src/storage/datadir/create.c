@@ -65,6 +65,11 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
         lineage_text(creation->identity->lineage, rows[0].text);
         put_rows(txn, meta, rows, 1);
     }
+    if (creation->identity->lineage.purpose != PURPOSE_UNSTATED) {
+        meta_put_text(&rows[0], META_PURPOSE,
+                      recovery_purpose_name(creation->identity->lineage.purpose));
+        put_rows(txn, meta, rows, 1);
+    }
     if (creation->adopt != NULL) {
         meta_of_restore(creation->info.checksum, &rows[0]);
         put_rows(txn, meta, rows, 1);

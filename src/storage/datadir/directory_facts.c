@@ -120,6 +120,8 @@ static bool on_state_row(void *arg, struct slice key, struct slice text)
         facts->timeline = 0;
     else if (is(key, "revision") && !text_read_number(text, &facts->revision))
         facts->revision = UINT64_MAX;
+    else if (is(key, "revision_time_ms") && !text_read_number(text, &facts->revision_ms))
+        facts->revision_ms = 0;
     else if (is(key, "configuration"))
         read_configuration(text, facts);
     return true;
@@ -129,4 +131,34 @@ void directory_state_facts(const char *path, struct stored_state *out)
 {
     *out = (struct stored_state){ 0 };
     directory_scan_rows(path, READONLY_STATE, on_state_row, out);
+}
+
+struct learner_search {
+    char field[sizeof ",incarnation=0123456789abcdef"];
+    bool is_found;
+};
+
+static bool find_learner(void *arg, struct slice key, struct slice text)
+{
+    struct learner_search *search = arg;
+    if (!is(key, "configuration"))
+        return true;
+    const char *field = memmem(text.data, text.size, search->field, strlen(search->field));
+    const char *space =
+        field != NULL ? memrchr(text.data, ' ', (size_t)(field - (const char *)text.data)) : NULL;
+    if (space == NULL)
+        return true;
+    /* The field ends a word such as "learner,stays".  With ",old", the member still votes. */
+    const struct slice role = slice_of(space, (size_t)(field - space));
+    search->is_found = slice_has_prefix(role, slice_text(" learner")) &&
+                       !slice_has_prefix(role, slice_text(" learner,old"));
+    return true;
+}
+
+bool directory_state_has_learner(const char *path, raft_incarnation incarnation)
+{
+    struct learner_search search = { 0 };
+    snprintf(search.field, sizeof search.field, ",incarnation=%016" PRIx64, incarnation);
+    directory_scan_rows(path, READONLY_STATE, find_learner, &search);
+    return search.is_found;
 }

@@ -28,12 +28,15 @@ struct stored_log {
 
 struct stored_state {
     uint64_t timeline;
-    uint64_t revision; /* UINT64_MAX if the row is intact, but no number. */
+    uint64_t revision;    /* UINT64_MAX if the row is intact, but no number. */
+    uint64_t revision_ms; /* When that revision was made. */
     bool knows_members, has_witness;
     struct address_list members; /* These include the directory's own node. */
 };
 
 void directory_log_facts(const char *path, struct stored_log *out);
 void directory_state_facts(const char *path, struct stored_state *out);
+/* Returns true if the state lists the member with this data directory as a learner. */
+bool directory_state_has_learner(const char *path, raft_incarnation incarnation);
 
 #endif

@@ -26,6 +26,7 @@
 #include <storage/datadir/create.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/datadir/directory_access.h>
+#include <storage/datadir/directory_facts.h>
 #include <storage/datadir/directory_lock.h>
 #include <storage/datadir/directory_scan.h>
 #include <storage/datadir/identity_check.h>
@@ -48,7 +49,6 @@
 #include <wire/command/command_header.h>
 #include <wire/configuration.h>
 #include <wire/log_record.h>
-#include <wire/node_identity.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -211,7 +211,19 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier,
     if (stamp_ms != 0 && stamp_index == found->applied)
         found->last_ms = found->last_entry_ms = stamp_ms;
     found->diverged = rows[2].text[0] != '\0';
+    found->is_learner =
+        directory_state_has_learner(plan->path, raft_incarnation_of(found->identity.incarnation));
     return err;
+}
+
+/* Finds the node by its incarnation, which is known even if the log's `meta` table is damaged. */
+static bool lists_as_learner(const struct raft_members *members, const struct identity *identity)
+{
+    for (const struct raft_member *member = members->at; member < members->at + members->n;
+         member++)
+        if (member->incarnation == raft_incarnation_of(identity->incarnation))
+            return !member->voter && !member->old_voter;
+    return false;
 }
 
 /* Called for each log entry, starting at the state's applied index.  Extends the range of entries
@@ -240,8 +252,10 @@ static bool accept_entry(void *arg, const struct readonly_entry *entry)
                        ? configuration_decode(record->payload, &configuration)
                        : ERR_NOT_FOUND;
     plan->unsupported = err == ERR_FOREIGN;
-    if (err == OK)
+    if (err == OK) {
         found->cluster_version = configuration.members.version;
+        found->is_learner = lists_as_learner(&configuration.members, &found->identity);
+    }
     found->last = entry->index;
     found->last_term = record->term;
     found->last_ms = found->last_entry_ms = record->time_ms;
@@ -280,6 +294,15 @@ static enum err read_entries(struct plan *plan, struct error_text *why)
     return OK;
 }
 
+/* Returns true if the request asks for more than the node's last recovery has done. */
+static bool asks_for_more(const struct plan *plan)
+{
+    const struct recovery_request *request = plan->request;
+    return request->min_revision != 0 ||
+           (request->purpose != PURPOSE_UNSTATED &&
+            request->purpose != plan->found->identity.lineage.purpose);
+}
+
 static enum err examine(struct plan *plan, bool has_incoming, struct error_text *why)
 {
     struct recovery *found = plan->found;
@@ -309,8 +332,7 @@ static enum err examine(struct plan *plan, bool has_incoming, struct error_text 
      * starts. */
     bool is_freshly_recovered = found->identity.raft_addr[0] == '\0';
     found->done = is_sound && !found->diverged && is_freshly_recovered &&
-                  strcmp(found->identity.name, plan->request->name) == 0 &&
-                  plan->request->min_revision == 0;
+                  strcmp(found->identity.name, plan->request->name) == 0 && !asks_for_more(plan);
     if (err != OK || is_sound || found->last > 0)
         return err;
     return storage_fail(
@@ -333,9 +355,8 @@ static enum err check_cluster(const struct plan *plan, struct error_text *why)
     if (from == 0 || from == identity->cluster)
         return OK;
     /* If the node has already been recovered from `from`, set `done` to skip the recovery.  But
-     * fail if this request has a `min_revision`: skipping would report success without raising the
-     * store's revision to that minimum. */
-    plan->found->done = from == identity->recovered_from && plan->request->min_revision == 0;
+     * fail if this request asks for more, because skipping would report that as done. */
+    plan->found->done = from == identity->recovered_from && !asks_for_more(plan);
     if (plan->found->done)
         return OK;
     return storage_fail(why, ERR_FOREIGN,
@@ -346,13 +367,16 @@ static enum err check_cluster(const struct plan *plan, struct error_text *why)
 
 /* ---- Writing the new log */
 
+/* A recovery leaves `raft_addr` empty until the node first starts. */
+static bool is_unstarted_recovery(const struct identity *old)
+{
+    return old->raft_addr[0] == '\0' && old->recovered_from != 0;
+}
+
+/* The cluster of an unstarted recovery never ran, so return the one that it has replaced. */
 static uint64_t old_cluster(const struct identity *old)
 {
-    /* A recovery leaves `raft_addr` empty until the node first starts.  If the node has not started
-     * since an earlier recovery, `old->cluster` never ran.  So return the cluster that the earlier
-     * recovery replaced. */
-    bool is_unstarted_recovery = old->raft_addr[0] == '\0' && old->recovered_from != 0;
-    return is_unstarted_recovery ? old->recovered_from : old->cluster;
+    return is_unstarted_recovery(old) ? old->recovered_from : old->cluster;
 }
 
 /* Fills in `plan->identity`, with new random ids for the cluster and the node.
@@ -374,6 +398,8 @@ static void choose_identity(struct plan *plan)
     if (plan->state_origin != 0)
         lineage.origin = plan->state_origin;
     identity->lineage = lineage_next(lineage, plan->found->last_ms, clock_wall_ms());
+    bool keeps_purpose = plan->request->purpose == PURPOSE_UNSTATED && is_unstarted_recovery(old);
+    identity->lineage.purpose = keeps_purpose ? old->lineage.purpose : plan->request->purpose;
     memcpy(identity->incarnation, old->incarnation, INCARNATION_SIZE);
     /* `old` got its incarnation from the log's `meta` table or from the state.  If both are
      * damaged, the id is lost, so choose a new one. */

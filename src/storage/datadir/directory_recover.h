@@ -7,6 +7,7 @@
 #include <base/error_text.h>
 #include <raft/raft.h>
 #include <storage/directory_identity.h>
+#include <wire/node_identity.h>
 
 struct state_checks;
 
@@ -35,6 +36,8 @@ struct recovery {
     struct error_text log_fault, state_fault;
     /* True if the state is marked as differing from the states of the other members. */
     bool diverged;
+    /* True if the newest configuration that the recovery keeps lists the node without a vote. */
+    bool is_learner;
     /* True if the directory has already been recovered.  This recovery then changes nothing. */
     bool done;
 };
@@ -44,6 +47,7 @@ struct recovery_request {
      * valid address for the node. */
     const char *raft_addr;
     uint64_t min_revision; /* The new cluster's revision jumps forward to at least this number. */
+    enum recovery_purpose purpose;
     /* If not 0, the recovery fails unless the node is in the cluster with this id. */
     uint64_t from_cluster;
     /* The functions with which the state machine validates the stored rows.  This pointer may be

@@ -28,7 +28,15 @@
 enum { FORMAT, CLUSTER, ID, NAME, RAFT_ADDR, MEMBERS, INCARNATION };
 /* The indexes of the optional rows.  meta_of_identity does not fill these; read_identity adds them
  * to the same array. */
-enum { RESTORED_FROM = IDENTITY_ROWS, RECOVERED_FROM, RECOVERED_AT, WITNESS, LINEAGE, ALL_ROWS };
+enum {
+    RESTORED_FROM = IDENTITY_ROWS,
+    RECOVERED_FROM,
+    RECOVERED_AT,
+    WITNESS,
+    LINEAGE,
+    PURPOSE,
+    ALL_ROWS
+};
 
 static enum err compare(const char *path, const struct meta_put *found, const struct meta_put *ours,
                         struct error_text *why)
@@ -70,6 +78,7 @@ static enum err read_identity(const char *path, struct meta_put rows[ALL_ROWS],
     meta_put_text(&rows[RECOVERED_AT], META_RECOVERED_AT, "");
     meta_put_text(&rows[WITNESS], META_WITNESS, "");
     meta_put_text(&rows[LINEAGE], META_LINEAGE, "");
+    meta_put_text(&rows[PURPOSE], META_PURPOSE, "");
     enum err err = meta_read(path, "log", rows, ALL_ROWS, why);
     if (err == OK && rows[FORMAT].text[0] == '\0')
         return meta_fail_foreign(path, why);
@@ -118,6 +127,7 @@ enum err data_directory_identity(const char *path, struct identity *out, struct 
     copy_row(out->name, sizeof out->name, &rows[NAME]);
     copy_row(out->raft_addr, sizeof out->raft_addr, &rows[RAFT_ADDR]);
     copy_row(out->members, sizeof out->members, &rows[MEMBERS]);
+    out->lineage.purpose = recovery_purpose_of(rows[PURPOSE].text);
     out->witness = rows[WITNESS].text[0] != '\0';
     return OK;
 }

@@ -34,6 +34,11 @@ static const struct flag extra_flags[] = {
       flag_true, AT(running), .groups = OPTION_RECOVER },
     { "running", NULL, "restore into a running node that waits without data; FILE may be -",
       flag_true, AT(running), .groups = OPTION_RESTORE },
+    { "take-over", NULL,
+      "replace the old cluster: fence its members, even from a learner's address", flag_true,
+      AT(takes_over), .groups = OPTION_RECOVER },
+    { "copy", NULL, "make a copy for a test, which fences nobody", flag_true, AT(is_copy),
+      .groups = OPTION_RECOVER },
     { "yes", NULL, "do not ask for confirmation", flag_true, AT(yes), .groups = OPTION_RECOVER },
     { .name = NULL },
 };

@@ -20,7 +20,8 @@ struct new_cluster_flags {
     /* True if --running was given.  The command then asks a running node to close its data
      * directory, and to pause until the command exits. */
     bool running;
-    bool yes; /* True if recover should not ask for confirmation. */
+    bool takes_over, is_copy; /* --take-over and --copy, which only recover has. */
+    bool yes;                 /* True if recover should not ask for confirmation. */
 };
 
 /* Reads the server's options into `options`, and the command's own flags into `flags`.  The command

@@ -26,6 +26,7 @@
 #include <tools/recovery/passed_time.h>
 #include <tools/tools.h>
 #include <wire/cluster_version.h>
+#include <wire/node_identity.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -49,7 +50,7 @@ static void name_members_to_stop(const char *members)
         return;
     printf("First STOP ALL OTHER MEMBERS, even a witness, and keep those that are down from\n"
            "starting again.  Otherwise the old cluster can continue next to the new one.\n"
-           "Skip this if you recover a copy for a test, on another address.\n");
+           "For a test, give --copy instead, and let them run.\n");
     if (strcmp(members, "ADDRESS") != 0)
         printf("  the other members: %s\n", members);
     putchar('\n');
@@ -76,7 +77,7 @@ static void describe(const char *path, const struct recovery *r)
            r->last_term, r->last_ms != 0 ? TIME_TEXT(r->last_ms) : "an unknown time");
 }
 
-static void explain(const struct recovery *r)
+static void explain(const struct recovery *r, bool is_copy)
 {
     if (r->last > r->applied)
         printf("The entries %" PRIu64 " to %" PRIu64
@@ -91,13 +92,15 @@ static void explain(const struct recovery *r)
     printf("Anything that was acknowledged after entry %" PRIu64 " IS LOST.\n"
            "If several nodes survive, recover the one whose data ends at the highest term, and of\n"
            "those at the highest entry.\n\n"
-           "This node will be the only member of a new cluster, which refuses the members of the\n"
-           "old one.  Move their data directories aside, and keep them until you have checked the\n"
-           "result.  An old member without a leader stops serving when it finds this node at its\n"
-           "old address.\n\n"
-           "The revision jumps ahead and the history ends, so that watchers list their keys "
-           "again.\n",
+           "This node will be the only member of a new cluster, which refuses the members of the\n",
            r->last);
+    puts(is_copy ? "old one.  It stops none of them, so keep their clients away from this node.\n"
+                 : "old one.  Move their data directories aside, and keep them until you have "
+                   "checked the\n"
+                   "result.  An old member without a leader stops serving when it finds this node "
+                   "at its\n"
+                   "old address.\n");
+    puts("The revision jumps ahead and the history ends, so that watchers list their keys again.");
 }
 
 static bool ask_confirmation(const struct new_cluster_flags *flags)
@@ -124,19 +127,26 @@ static bool ask_confirmation(const struct new_cluster_flags *flags)
 static bool confirm(void *arg, const struct recovery *found)
 {
     struct dialogue *dialogue = arg;
+    const bool is_copy = dialogue->flags->is_copy;
+    if (found->is_learner && !is_copy && !dialogue->flags->takes_over)
+        return print_failure(
+            "this node is a learner, so its cluster may be intact; nothing was changed\n"
+            "To replace that cluster, and fence its members, run the command again with "
+            "--take-over.\nTo make a copy for a test, which stops nobody, run it with --copy.");
     /* Each log entry that the state has not applied yet can raise the revision by at most one. */
     uint64_t unapplied_entries = found->last - found->applied;
     const struct moment highest_possible = { found->revision + unapplied_entries, found->last_ms };
     if (!new_cluster_check_jump(highest_possible, dialogue->flags->min_revision))
         return false;
-    name_members_to_stop(dialogue->members);
+    if (!is_copy)
+        name_members_to_stop(dialogue->members);
     describe(dialogue->path, found);
     if (dialogue->has_witness)
         puts(
             "This cluster has a witness, so it may have accepted writes while this node was away.\n"
             "If the witness refuses this node, ACKNOWLEDGED WRITES ARE MISSING here: only the\n"
             "node that it waits for has them.  Start that node instead, if its data is intact.\n");
-    explain(found);
+    explain(found, is_copy);
     if (found->cluster_version != 0 && found->cluster_version < cluster_version_supported())
         printf("\nThe cluster version rises from %" PRIu64 " to %u, so older releases can neither "
                "run nor join\nthe new cluster.  To keep the version, recover with the older "
@@ -242,6 +252,13 @@ static bool pause_node(const char *path)
     return false;
 }
 
+static enum recovery_purpose purpose_of(const struct new_cluster_flags *flags)
+{
+    if (flags->is_copy)
+        return PURPOSE_COPY;
+    return flags->takes_over ? PURPOSE_TAKE_OVER : PURPOSE_UNSTATED;
+}
+
 static int run(const struct options *options, const struct new_cluster_flags *flags)
 {
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2];
@@ -249,6 +266,8 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
     struct recovery recovery;
     if (options->storage != STORAGE_LMDB)
         return usage_error("recover works on a data directory, and --storage=memory has none");
+    if (flags->takes_over && flags->is_copy)
+        return usage_error("give either --take-over or --copy");
     uint64_t from_cluster = 0;
     if (flags->from_cluster != NULL &&
         !text_read_id(slice_text(flags->from_cluster), &from_cluster))
@@ -271,6 +290,7 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
     const struct recovery_request request = { .name = options->id,
                                               .raft_addr = options->raft_addr,
                                               .min_revision = flags->min_revision,
+                                              .purpose = purpose_of(flags),
                                               .from_cluster = from_cluster,
                                               .checks = &statemachine_checks,
                                               .confirm = confirm,
@@ -282,6 +302,11 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
         return EXIT_STATUS_USAGE;
     if (!recovery.done)
         passed_time_print_recovered(path, recovery.last_entry_ms);
+    if (flags->is_copy) {
+        puts("recovered as a copy: start it with an --http-addr that no client of the original "
+             "uses");
+        return EXIT_STATUS_OK;
+    }
     const char *raft_addr = recovery.identity.raft_addr;
     printf("%s: %s with its previous flags; others join it with\n"
            "--join=%s, members of the old cluster after moving their data aside\n",
@@ -300,7 +325,7 @@ int recover_command(int argc, char **argv)
             "Use it if half of the voters or more are lost for good, or if the node's damaged\n"
             "files are the only copy of the data.  Give the flags with which the node was\n"
             "started; --data-dir and --id identify it.  The command prints what may be lost,\n"
-            "and asks for confirmation.  See holdfast(1).",
+            "and asks for confirmation.  A learner needs --take-over or --copy.  See holdfast(1).",
         .exit_status = "0 done, 2 wrong usage, no confirmation or another failure,\n"
                        "65 the data directory is too damaged to recover",
         .flags = options_table,
