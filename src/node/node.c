@@ -45,6 +45,7 @@
 #include <node/requests/watches/watches.h>
 #include <node/requests/writes/charge_limit.h>
 #include <node/requests/writes/history_retention.h>
+#include <node/requests/writes/revision_floor.h>
 #include <node/requests/writes/writes.h>
 #include <node/shared/configs.h>
 #include <node/shared/modes.h>
@@ -713,6 +714,7 @@ static const struct node_task TASKS[] = {
      * later in this table, proposes them. */
     { .run = announce, .deadline = announce_deadline, .runs_on_witness = true },
     { .run = advance_state_clock, .deadline = clock_deadline },
+    { .start = revision_floor_start, .run = revision_floor_run },
     { .run = count_quota, .deadline = count_deadline },
     { .start = leases_start,
       .run = leases_run,

@@ -12,7 +12,7 @@
  *
  * The time comes from a log entry, so all nodes compute the same revision.  After `holdfast
  * restore`, a row in TABLE_META requests the jump, which happens when the first entry is applied.
- * After `holdfast recover`, a COMMAND_JUMP entry performs the jump. */
+ * After `holdfast recover` or `resume`, a COMMAND_JUMP entry performs the jump. */
 #include <statemachine/revision_jump.h>
 
 #include <base/arithmetic.h>

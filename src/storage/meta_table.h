@@ -36,6 +36,9 @@ struct meta_put {
  * new cluster stops serving.  This row of the log's `meta` table then holds the raft address of a
  * member of the new cluster.  The row is emptied if the node resumes serving. */
 #define SUPERSEDED_ROW "superseded"
+/* `holdfast resume` writes this row of the log's `meta` table: the revision, in decimal, that the
+ * cluster must reach before it accepts writes again. */
+#define REVISION_FLOOR_ROW "revision_floor"
 /* This row of the log's `meta` table names an entry that the continuous backup has, and the time up
  * to which it is complete: "CLUSTER TERM INDEX TIME", with the cluster's id in hexadecimal. */
 #define BACKUP_END_ROW "backup_end"

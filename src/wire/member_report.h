@@ -96,6 +96,10 @@ struct member_report {
      * knows, or 0 if the sender knows of no such backup. */
     uint64_t backed_up_ms;
     struct raft_position backup_end; /* The last entry that the backup has confirmed, or zeros. */
+    /* The revision that the cluster must reach before it accepts writes, or 0. */
+    uint64_t revision_floor;
 };
+/* Only a program that supports this cluster version can read a report with a `revision_floor`. */
+enum { REPORT_FLOOR_VERSION = 4 };
 
 #endif

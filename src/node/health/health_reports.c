@@ -20,6 +20,7 @@
 #include <node/identity/split.h>
 #include <node/log/log_writer.h>
 #include <node/replication/cluster_clock.h>
+#include <node/requests/writes/revision_floor.h>
 #include <node/shared/configs.h>
 #include <node/shared/modes.h>
 #include <node/shared/peers.h>
@@ -106,6 +107,7 @@ void reports_on_report(struct node *node, raft_id from, const struct frame *fram
     struct peer *peer = peers_find(node, from);
     peer->report = frame->report;
     peer->report_ms = node_now(node);
+    node->revision_floor = max_u64(node->revision_floor, frame->report.revision_floor);
     if (frame->report.backed_up_ms != 0)
         backup_lag_note(node, frame->report.backed_up_ms, frame->report.backup_end);
     bool is_for_this_or_next_term = frame->report.chosen_leader_term == node->term ||
@@ -204,6 +206,8 @@ static void send_report(struct node *node, raft_id to, bool measure)
     frame.report.has_lasting_leader = split_has_lasting_leader(node);
     frame.report.backed_up_ms = node->backed_up_ms;
     frame.report.backup_end = backup_end_position(node);
+    if (revision_floor_is_ahead(node) && peer->cluster_version >= REPORT_FLOOR_VERSION)
+        frame.report.revision_floor = node->revision_floor;
     frame.report.witness = node_is_witness(node);
     if (frame.report.witness) {
         frame.report.mark = raft_last_position(node->raft);
@@ -220,11 +224,13 @@ void reports_notify_chosen_leader(struct node *node, raft_id successor)
 
 void reports_accompany_votes(struct node *node, const struct raft_update *update)
 {
-    if (node->leader != 0 || !cluster_clock_wants_reading(node))
-        return;
-    for (uint32_t i = 0; i < update->n_msgs; i++)
-        if (update->msgs[i].type == RAFT_VOTE)
-            send_report(node, update->msgs[i].to, true);
+    for (uint32_t i = 0; i < update->n_msgs; i++) {
+        const struct raft_msg *msg = &update->msgs[i];
+        if (msg->type == RAFT_VOTE && node->leader == 0 && cluster_clock_wants_reading(node))
+            send_report(node, msg->to, true);
+        else if (msg->type == RAFT_VOTE_REPLY && revision_floor_is_ahead(node))
+            send_report(node, msg->to, false);
+    }
 }
 
 static void report_to_all(struct node *node, bool measure)

@@ -40,7 +40,8 @@ void reports_status(const struct node *node, struct node_status *out);
 /* Fills in the latest latencies and clock offset of the member `member->id`. */
 void reports_member(const struct node *node, struct node_member *member);
 /* A candidate that does not know the time probes each voter that it asks.  A vote waits for the
- * disk and a probe does not, so the voters' clocks are measured before the first entry. */
+ * disk and a probe does not, so the voters' clocks are measured before the first entry.  In the
+ * same way, a voter's revision floor reaches the candidate before the vote. */
 void reports_accompany_votes(struct node *node, const struct raft_update *update);
 
 #endif

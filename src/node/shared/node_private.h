@@ -159,6 +159,8 @@ struct node {
     /* The cluster's time up to which a continuous backup has all writes, or 0 if no such backup is
      * known.  Set by backup_lag.c, on which cluster_clock.c, which shifts it, may not depend. */
     uint64_t backed_up_ms;
+    /* The highest floor from this node's log or a member's report, or 0 (revision_floor.h). */
+    uint64_t revision_floor;
 
     /* ---- the other nodes (peers.h) */
 

@@ -1,7 +1,7 @@
-/* new_cluster.c - the flags and the clock check that `holdfast restore` and `holdfast recover`
- * share.
+/* new_cluster.c - the flags and the clock check that `holdfast restore`, `recover` and
+ * `resume` share.
  *
- * Both commands accept all flags of the server, plus the extra flags in the table `extra_flags`.
+ * They accept all flags of the server, plus the extra flags in the table `extra_flags`.
  * This file removes the extra flags from argv first, and the server's parser then reads the
  * rest. */
 #include <tools/recovery/new_cluster.h>
@@ -21,25 +21,24 @@
 
 static const struct flag extra_flags[] = {
     { "at", "WHEN", "restore this revision or time of a directory (default: the latest)", flag_when,
-      AT(at), .groups = OPTION_RESTORE },
+      AT(at), .groups = FOR_RESTORE },
     { "run", "N", "restore from this run of a continuous backup", flag_count, AT(run), .min = 1,
-      .max = UINT32_MAX, .groups = OPTION_RESTORE },
-    { "min-revision", "N",
-      "start the new cluster at this revision or above; needed if the clock is wrong", flag_count,
-      AT(min_revision), .min = 1, .max = JUMP_REVISION_MAX,
-      .groups = OPTION_RESTORE | OPTION_RECOVER },
+      .max = UINT32_MAX, .groups = FOR_RESTORE },
+    { "min-revision", "N", "continue at this revision or above; needed if the clock is wrong",
+      flag_count, AT(min_revision), .min = 1, .max = JUMP_REVISION_MAX,
+      .groups = FOR_RESTORE | FOR_RECOVER | FOR_RESUME },
     { "from-cluster", "ID", "do nothing unless the node still belongs to the cluster with this id",
-      flag_text, AT(from_cluster), .groups = OPTION_RECOVER },
+      flag_text, AT(from_cluster), .groups = FOR_RECOVER },
     { "running", NULL, "recover a running node; all other members must wait without data",
-      flag_true, AT(running), .groups = OPTION_RECOVER },
+      flag_true, AT(running), .groups = FOR_RECOVER },
     { "running", NULL, "restore into a running node that waits without data; FILE may be -",
-      flag_true, AT(running), .groups = OPTION_RESTORE },
+      flag_true, AT(running), .groups = FOR_RESTORE },
     { "take-over", NULL,
       "replace the old cluster: fence its members, even from a learner's address", flag_true,
-      AT(takes_over), .groups = OPTION_RECOVER },
+      AT(takes_over), .groups = FOR_RECOVER },
     { "copy", NULL, "make a copy for a test, which fences nobody", flag_true, AT(is_copy),
-      .groups = OPTION_RECOVER },
-    { "yes", NULL, "do not ask for confirmation", flag_true, AT(yes), .groups = OPTION_RECOVER },
+      .groups = FOR_RECOVER },
+    { "yes", NULL, "do not ask for confirmation", flag_true, AT(yes), .groups = FOR_RECOVER },
     { .name = NULL },
 };
 
@@ -80,10 +79,10 @@ static bool take_extra_flags(uint64_t groups, int *argc, char **argv, struct new
     return true;
 }
 
-int new_cluster_read_flags(const struct usage *usage, int *argc, char **argv,
-                           struct options *options, struct new_cluster_flags *flags)
+int new_cluster_read_flags(enum recovery_command command, const struct usage *usage, int *argc,
+                           char **argv, struct options *options, struct new_cluster_flags *flags)
 {
-    if (!take_extra_flags(usage->groups, argc, argv, flags))
+    if (!take_extra_flags(command, argc, argv, flags))
         return COMMAND_USAGE;
     struct usage first_part = *usage;
     first_part.exit_status = NULL;
@@ -92,7 +91,7 @@ int new_cluster_read_flags(const struct usage *usage, int *argc, char **argv,
      * `extra_flags`, so print them too, before the exit statuses. */
     if (status == COMMAND_OK) {
         putchar('\n');
-        flags_print(stdout, extra_flags, usage->groups, true);
+        flags_print(stdout, extra_flags, command, true);
         printf("\nexit status: %s\n", usage->exit_status);
     }
     return status;
@@ -111,7 +110,7 @@ bool new_cluster_check_jump(struct moment latest, uint64_t min_revision)
         "that clients have seen",
         TIME_TEXT(jump.now_ms), MOMENT_TEXT(latest),
         fault == JUMP_CLOCK_BEHIND
-            ? "with a clock that is behind, the new cluster could repeat revisions"
-            : "the new cluster would continue above revision 10^14, which some clients "
+            ? "with a clock that is behind, the cluster could repeat revisions"
+            : "the cluster would continue above revision 10^14, which some clients "
               "cannot print exactly");
 }

@@ -1,15 +1,17 @@
-/* new_cluster.h - the flags and the clock check that `holdfast restore` and `holdfast recover`
- * share.
+/* new_cluster.h - the flags and the clock check that `holdfast restore`, `recover` and
+ * `resume` share.
  *
- * Both commands create a new cluster from old data.  The old cluster may have issued later
- * revisions than that data has, and the new cluster must not repeat them.  So its revision jumps
- * ahead, to a number that is computed from the wall clock. */
+ * Each command makes old data serve again.  Clients may have seen later revisions than that data
+ * has, which must not be repeated.  So the revision jumps ahead, to a number that is computed from
+ * the wall clock. */
 #ifndef TOOLS_RECOVERY_NEW_CLUSTER_H
 #define TOOLS_RECOVERY_NEW_CLUSTER_H
 
 #include <base/config/command_line.h>
 #include <base/config/when.h>
 #include <server/options/options.h>
+
+enum recovery_command { FOR_RESTORE = 1, FOR_RECOVER = 2, FOR_RESUME = 4 };
 
 struct new_cluster_flags {
     const char *at; /* The value of --at, or NULL.  Only restore has this flag. */
@@ -24,12 +26,11 @@ struct new_cluster_flags {
     bool yes;                 /* True if recover should not ask for confirmation. */
 };
 
-/* Reads the server's options into `options`, and the command's own flags into `flags`.  The command
- * is `holdfast restore` or `holdfast recover`, and usage->groups says which command's flags to
- * accept.  Returns COMMAND_CONTINUE if the command should run.  After --help or a usage error,
+/* Reads the server's options into `options`, and the command's own flags into `flags`.
+ * Returns COMMAND_CONTINUE if the command should run.  After --help or a usage error,
  * returns the exit status. */
-int new_cluster_read_flags(const struct usage *usage, int *argc, char **argv,
-                           struct options *options, struct new_cluster_flags *flags);
+int new_cluster_read_flags(enum recovery_command command, const struct usage *usage, int *argc,
+                           char **argv, struct options *options, struct new_cluster_flags *flags);
 
 /* Checks that the wall clock is plausible.  `latest` is the old data's last revision and its time.
  * If the clock is behind that time or absurdly far ahead, prints an error and returns false.  The

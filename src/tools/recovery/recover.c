@@ -333,6 +333,6 @@ int recover_command(int argc, char **argv)
     };
     static struct options options;
     struct new_cluster_flags flags = { 0 };
-    int status = new_cluster_read_flags(&usage, &argc, argv, &options, &flags);
+    int status = new_cluster_read_flags(FOR_RECOVER, &usage, &argc, argv, &options, &flags);
     return status == COMMAND_CONTINUE ? run(&options, &flags) : status;
 }

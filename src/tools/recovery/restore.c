@@ -471,7 +471,7 @@ int restore_command(int argc, char **argv)
     static struct options options;
     struct new_cluster_flags flags = { 0 };
     static struct backup_source source;
-    int status = new_cluster_read_flags(&usage, &argc, argv, &options, &flags);
+    int status = new_cluster_read_flags(FOR_RESTORE, &usage, &argc, argv, &options, &flags);
     if (status == COMMAND_CONTINUE)
         status = run(&options, &flags, argv[0], &source);
     backup_source_close(&source);

@@ -1,14 +1,18 @@
 /* resume.c - `holdfast resume` lets a fenced node take part in its old cluster again.
  *
  * The fence (src/node/identity/split.h) is stored in the row SUPERSEDED_ROW of the node's log, and
- * in a file (fence_file.h).  This command deletes both. */
+ * in a file (fence_file.h).  This command deletes both.  It also leaves a floor for the cluster's
+ * revision, above those of the abandoned cluster (src/node/requests/writes/revision_floor.h). */
+#include <base/arithmetic.h>
 #include <base/config/command_line.h>
 #include <base/err.h>
 #include <base/error_text.h>
 #include <base/limits.h>
+#include <base/os/clock.h>
 #include <base/panic.h>
 #include <server/directory/directory_advice.h>
 #include <server/options/options.h>
+#include <statemachine/statemachine_restore.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/datadir/directory_facts.h>
 #include <storage/datadir/directory_lock.h>
@@ -17,35 +21,52 @@
 #include <storage/directory_identity.h>
 #include <storage/lmdb_stores.h>
 #include <storage/log_store.h>
+#include <storage/meta_rows.h>
 #include <storage/meta_table.h>
 #include <storage/storage.h>
+#include <tools/recovery/new_cluster.h>
 #include <tools/tools.h>
 
 #include <stdio.h>
 #include <unistd.h>
 
-static void clear_row(struct log_store *log)
+/* Prints an error and returns false if the clock cannot give a floor. */
+static bool choose_floor(const char *path, uint64_t min_revision, uint64_t *floor)
 {
-    struct log_job *job = log_job_new(0, 1);
+    struct stored_state state;
+    enum jump_fault fault;
+    directory_state_facts(path, &state);
+    const uint64_t revision = state.revision != UINT64_MAX ? state.revision : 0;
+    const struct jump jump = { { revision, state.revision_ms }, clock_wall_ms(), min_revision };
+    *floor = min_u64(jump_target(&jump, &fault), JUMP_REVISION_MAX);
+    return new_cluster_check_jump(jump.latest, min_revision);
+}
+
+/* One transaction writes both rows, so that no crash ends the fence without a floor. */
+static void write_rows(struct log_store *log, uint64_t floor)
+{
+    struct log_job *job = log_job_new(0, 2);
     job->meta[0] = (struct meta_put){ .key = SUPERSEDED_ROW };
+    meta_put_number(&job->meta[1], REVISION_FLOOR_ROW, floor);
     log->ops->submit(log, job);
 }
 
-static enum err end_fence(const struct options *options, const char *path, struct error_text *why)
+/* `floor` is 0 for a node that is not fenced. */
+static enum err end_fence(const struct options *options, const char *path, uint64_t floor,
+                          struct error_text *why)
 {
     const struct storage_options storage = { .log_map_bytes = options->log_map_bytes };
     struct data_directory *directory = NULL;
     struct identity identity;
     struct log_store *log;
-    char row[META_TEXT_MAX];
     enum err err = data_directory_identity(path, &identity, why);
     if (err == OK)
         err = data_directory_open(path, &identity, data_directory_check_due(path), &directory, why);
     if (err == OK)
         err = log_lmdb_open(directory, &storage, &log, why);
     if (err == OK) {
-        if (log->ops->meta_get(log, SUPERSEDED_ROW, row) == OK)
-            clear_row(log);
+        if (floor != 0)
+            write_rows(log, floor);
         log->ops->close(log);
         err = fence_file_remove(path, why);
     }
@@ -70,18 +91,21 @@ static enum err overrule_fence(const char *path, struct error_text *why)
     return err;
 }
 
-static int run(const struct options *options)
+static int run(const struct options *options, uint64_t min_revision)
 {
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2];
     struct error_text why;
     struct stored_log stored = { 0 };
     server_data_path(options, path, sizeof path);
     enum err err = data_directory_act_as_owner(path, &why);
-    if (err == OK) {
+    if (err == OK)
         directory_log_facts(path, &stored);
-        err = end_fence(options, path, &why);
-    }
     bool is_fenced = stored.fenced_by[0] != '\0';
+    uint64_t floor = 0;
+    if (is_fenced && !choose_floor(path, min_revision, &floor))
+        return EXIT_STATUS_USAGE;
+    if (err == OK)
+        err = end_fence(options, path, floor, &why);
     /* A log that has lost its row `format` looks foreign. */
     bool is_damaged = err == ERR_CORRUPT || err == ERR_FOREIGN;
     if (is_fenced && is_damaged)
@@ -100,8 +124,8 @@ static int run(const struct options *options)
             "including the one at %s, and move their data directories aside.\n"
             "With that data, they would serve as a second cluster.\n"
             "Then %s.\n"
-            "It lacks the newer cluster's writes, and its revisions and fencing tokens are lower:\n"
-            "reset the highest token in each resource that remembers one.\n",
+            "It lacks the newer cluster's writes.  The revision jumps ahead and the history ends,\n"
+            "so that fencing tokens keep growing, and watchers list their keys again.\n",
             stored.fenced_by,
             is_damaged ? "run holdfast recover, because this node is damaged"
                        : "start this node with its previous flags");
@@ -112,15 +136,17 @@ int resume_command(int argc, char **argv)
 {
     static const struct usage usage = {
         .arguments = "",
-        .summary = "lets a fenced node vote and serve in its old cluster again\n\n"
-                   "A node is fenced when it finds a newer copy of its cluster, made by holdfast\n"
-                   "recover or restore.  Stop the node first.  Give the flags with which it was\n"
-                   "started; --data-dir and --id identify it.  See holdfast(1).",
+        .summary =
+            "lets a fenced node vote and serve in its old cluster again\n\n"
+            "A node is fenced when it finds a newer copy of its cluster, made by holdfast\n"
+            "recover or restore.  First stop that copy, and this node.  Give the flags with\n"
+            "which it was started; --data-dir and --id identify it.  See holdfast(1).",
         .exit_status = "0 done, 2 wrong usage or another failure, 65 the data directory is damaged",
         .flags = options_table,
         .groups = OPTION_RECOVER,
     };
     static struct options options;
-    int status = options_read(&usage, &argc, argv, &options);
-    return status == COMMAND_CONTINUE ? run(&options) : status;
+    struct new_cluster_flags flags = { 0 };
+    int status = new_cluster_read_flags(FOR_RESUME, &usage, &argc, argv, &options, &flags);
+    return status == COMMAND_CONTINUE ? run(&options, flags.min_revision) : status;
 }

@@ -228,13 +228,16 @@ static bool decode_chunk(struct reader *reader, struct frame *out)
 
 /* ---- A member's status report: its free space, its health and its measurements */
 
-/* With the flag REPORT_BACKUP, `backed_up_ms` and `backup_end` follow the report's header. */
-enum { REPORT_WITNESS = 1, REPORT_LASTING_LEADER = 2, REPORT_BACKUP = 4 };
+/* With the flag REPORT_BACKUP, `backed_up_ms` and `backup_end` follow the report's header.  With
+ * REPORT_FLOOR, `revision_floor` comes next. */
+enum { REPORT_WITNESS = 1, REPORT_LASTING_LEADER = 2, REPORT_BACKUP = 4, REPORT_FLOOR = 8 };
 
 static size_t report_size(const struct frame *frame)
 {
     size_t backup_size = frame->report.backed_up_ms != 0 ? 3 * sizeof(uint64_t) : 0;
-    return REPORT_HEADER_SIZE + backup_size + (size_t)frame->report.measured.n * REPORT_PEER_SIZE;
+    size_t floor_size = frame->report.revision_floor != 0 ? sizeof(uint64_t) : 0;
+    return REPORT_HEADER_SIZE + backup_size + floor_size +
+           (size_t)frame->report.measured.n * REPORT_PEER_SIZE;
 }
 
 static void write_report(struct writer *writer, const struct frame *frame)
@@ -254,7 +257,8 @@ static void write_report(struct writer *writer, const struct frame *frame)
     write_u8(writer, frame->report.priority);
     write_u8(writer, (uint8_t)(flag_if(frame->report.witness, REPORT_WITNESS) |
                                flag_if(frame->report.has_lasting_leader, REPORT_LASTING_LEADER) |
-                               flag_if(frame->report.backed_up_ms != 0, REPORT_BACKUP)));
+                               flag_if(frame->report.backed_up_ms != 0, REPORT_BACKUP) |
+                               flag_if(frame->report.revision_floor != 0, REPORT_FLOOR)));
     write_u64(writer, frame->report.chosen_leader_term);
     write_u64(writer, frame->report.mark.index);
     write_u64(writer, frame->report.mark.term);
@@ -264,6 +268,8 @@ static void write_report(struct writer *writer, const struct frame *frame)
         write_u64(writer, frame->report.backup_end.index);
         write_u64(writer, frame->report.backup_end.term);
     }
+    if (frame->report.revision_floor != 0)
+        write_u64(writer, frame->report.revision_floor);
     for (uint32_t i = 0; i < measured->n; i++) {
         write_u64(writer, measured->peer[i]);
         write_u32(writer, measured->round_trip_us[i]);
@@ -297,11 +303,16 @@ static bool read_report(struct reader *reader, struct frame *out)
     out->report.backup_end.term = has_backup ? read_u64(reader) : 0;
     if (has_backup && out->report.backed_up_ms == 0)
         return false;
+    bool has_floor = (flags & REPORT_FLOOR) != 0;
+    out->report.revision_floor = has_floor ? read_u64(reader) : 0;
+    if (has_floor &&
+        (out->report.revision_floor == 0 || out->report.revision_floor > JUMP_REVISION_MAX))
+        return false;
     if (measured->n > MEMBERS_MAX || out->report.health >= HEALTH_COUNT)
         return false;
     bool has_unknown_bits =
         (measured->degraded >> DEGRADATIONS) != 0 ||
-        (flags & ~(REPORT_WITNESS | REPORT_LASTING_LEADER | REPORT_BACKUP)) != 0;
+        (flags & ~(REPORT_WITNESS | REPORT_LASTING_LEADER | REPORT_BACKUP | REPORT_FLOOR)) != 0;
     if (has_unknown_bits)
         return false;
     for (uint32_t i = 0; i < measured->n; i++) {

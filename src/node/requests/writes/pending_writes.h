@@ -38,6 +38,7 @@ struct writes {
     uint64_t reserved_bytes;
     /* The leader does not propose a new limit on disk usage (COMMAND_LIMITS) before this time. */
     uint64_t next_limits_ms;
+    uint64_t next_jump_ms; /* The same for the jump to node->revision_floor. */
     /* Expensive writes wait in separate queues, one for each class in enum write_cost. */
     struct {
         struct fair_queue queue;

@@ -18,6 +18,7 @@
 #include <node/requests/writes/charge_limit.h>
 #include <node/requests/writes/expensive_writes.h>
 #include <node/requests/writes/pending_writes.h>
+#include <node/requests/writes/revision_floor.h>
 #include <node/requests/writes/writes.h>
 #include <node/shared/modes.h>
 #include <node/space/space.h>
@@ -182,21 +183,29 @@ static bool renews_granted_lease(const struct node *node, const struct op *op)
            statemachine_lease(node->sm, command.lease.id) != NULL;
 }
 
+/* Proposes the chosen writes of the next batch, and lets the others wait. */
+static void propose_first(struct node *node,
+                          bool (*is_chosen)(const struct node *, const struct op *))
+{
+    struct op_list *gathering = &node->writes->queues[GATHERING];
+    struct op_list chosen = TAILQ_HEAD_INITIALIZER(chosen);
+    struct op *op, *next;
+    TAILQ_FOREACH_SAFE (op, gathering, link, next) {
+        if (!is_chosen(node, op))
+            continue;
+        TAILQ_REMOVE(gathering, op, link);
+        TAILQ_INSERT_TAIL(&chosen, op, link);
+    }
+    if (!TAILQ_EMPTY(&chosen))
+        propose(node, &chosen, NOT_EXPENSIVE);
+    TAILQ_CONCAT(gathering, &chosen, link);
+}
+
 static void propose_renewals(struct node *node)
 {
     struct writes *w = node->writes;
-    struct op_list renewals = TAILQ_HEAD_INITIALIZER(renewals);
     bool are_adjacent = raft_last_index(node->raft) == w->last_renewal;
-    struct op *op, *next;
-    TAILQ_FOREACH_SAFE (op, &w->queues[GATHERING], link, next) {
-        if (!renews_granted_lease(node, op))
-            continue;
-        TAILQ_REMOVE(&w->queues[GATHERING], op, link);
-        TAILQ_INSERT_TAIL(&renewals, op, link);
-    }
-    if (!TAILQ_EMPTY(&renewals))
-        propose(node, &renewals, NOT_EXPENSIVE);
-    TAILQ_CONCAT(&w->queues[GATHERING], &renewals, link);
+    propose_first(node, renews_granted_lease);
     if (are_adjacent)
         w->last_renewal = raft_last_index(node->raft);
 }
@@ -219,6 +228,13 @@ static void complete_committed_renewals(struct node *node)
 
 /* ---- choosing the next batch */
 
+/* The jump may have to wait for new limits. */
+static bool leads_to_floor(const struct node *, const struct op *op)
+{
+    const struct slice command = blob_slice(op->write.command);
+    return command_has_type(command, COMMAND_JUMP) || command_has_type(command, COMMAND_LIMITS);
+}
+
 void proposals_run(struct node *node)
 {
     inherit_slow_entry(node);
@@ -235,7 +251,9 @@ void proposals_run(struct node *node)
     }
     if (flush_limit_work(node, 1) == 0) /* The state's write buffer is full. */
         return;
-    if (expensive_writes_next_is_due(node, EXPENSIVE_READS)) {
+    if (revision_floor_is_ahead(node)) {
+        propose_first(node, leads_to_floor);
+    } else if (expensive_writes_next_is_due(node, EXPENSIVE_READS)) {
         propose_expensive(node, EXPENSIVE_READS);
     } else if (expensive_writes_next_is_due(node, EXPENSIVE_RESULTS)) {
         propose_expensive(node, EXPENSIVE_RESULTS);

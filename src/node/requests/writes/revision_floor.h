@@ -1,0 +1,26 @@
+/* revision_floor.h - keeps revisions, and so fencing tokens, growing when the operator goes back to
+ * an old cluster with `holdfast resume`.
+ *
+ * The abandoned cluster has issued far higher revisions than the old one.  So `resume` stores a
+ * *floor* above those in the node's log.  The node reports the floor to the other members, also
+ * before each of its votes.  So a leader that needed such a vote knows the floor from the start,
+ * even if it was never fenced itself.  A leader below the floor logs a COMMAND_JUMP, and holds back
+ * all other writes until it has applied that. */
+#ifndef NODE_REQUESTS_WRITES_REVISION_FLOOR_H
+#define NODE_REQUESTS_WRITES_REVISION_FLOOR_H
+
+#include <node/shared/node_private.h>
+#include <statemachine/statemachine.h>
+
+/* Always true on a witness that knows of a floor, because it has no revision. */
+static inline bool revision_floor_is_ahead(const struct node *node)
+{
+    return node->revision_floor != 0 && node->revision_floor > statemachine_revision(node->sm);
+}
+
+/* Reads the floor from the log. */
+void revision_floor_start(struct node *node);
+/* On a leader below the floor, submits the jump. */
+void revision_floor_run(struct node *node);
+
+#endif
