@@ -4,6 +4,7 @@
 
 #include <backup/backup_listing.h>
 #include <base/encoding/json_tree.h>
+#include <wire/node_identity.h>
 
 #include <cjson/cJSON.h>
 #include <stdlib.h>
@@ -11,6 +12,7 @@
 
 struct sighting {
     struct log_place cluster; /* Zero unless a node has answered that is not fenced. */
+    struct lineage lineage;
     bool has_leader;
 };
 
@@ -36,6 +38,9 @@ static struct sighting ask_status(struct holdfast *db, const char *url, uint32_t
     if (result->error == HOLDFAST_OK && !is_fenced(status)) {
         out.cluster.cluster = strtoull(tree_text_or_empty(status, "cluster_id"), NULL, 16);
         out.cluster.timeline = strtoull(tree_text_or_empty(status, "timeline"), NULL, 16);
+        if (!lineage_parse(tree_text_or_empty(status, "lineage"), &out.lineage))
+            out.lineage = (struct lineage){ .origin = out.cluster.cluster };
+        out.lineage.purpose = recovery_purpose_of(tree_text_or_empty(status, "purpose"));
         out.has_leader = result->status->leader[0] != '\0';
     }
     cJSON_Delete(status);
@@ -68,6 +73,35 @@ bool backup_endpoints_find_other(struct holdfast *db, struct log_place cluster, 
     return find(db, cluster, false, timeout_ms, out);
 }
 
+static bool has_taken_over(struct sighting newer, struct sighting older)
+{
+    return newer.lineage.purpose == PURPOSE_TAKE_OVER &&
+           newer.cluster.timeline == older.cluster.timeline &&
+           lineage_supersedes(newer.lineage, older.lineage);
+}
+
+bool backup_endpoints_find_successor(struct holdfast *db, const char *node, uint32_t timeout_ms,
+                                     char out[HOLDFAST_URL_MAX])
+{
+    char urls[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX];
+    const size_t n = holdfast_nodes(db, urls, HOLDFAST_ENDPOINTS_MAX);
+    for (size_t i = 0; i < n; i++) {
+        if (strcmp(urls[i], node) == 0)
+            continue;
+        memcpy(out, urls[i], HOLDFAST_URL_MAX);
+        const struct sighting seen = ask_status(db, out, timeout_ms);
+        if (seen.has_leader && seen.lineage.purpose == PURPOSE_TAKE_OVER &&
+            has_taken_over(seen, ask_status(db, node, STATUS_LONG_TIMEOUT_MS)))
+            return true;
+    }
+    return false;
+}
+
+bool backup_endpoints_is_copy(struct holdfast *db, const char *node)
+{
+    return ask_status(db, node, STATUS_LONG_TIMEOUT_MS).lineage.purpose == PURPOSE_COPY;
+}
+
 static size_t count_runs(const struct backup_listing *listing, struct log_place cluster)
 {
     size_t n = 0;
@@ -76,8 +110,15 @@ static size_t count_runs(const struct backup_listing *listing, struct log_place 
     return n;
 }
 
+/* Returns true if one of the two clusters has taken over from the other. */
+static bool is_settled(struct sighting other, struct log_place followed, struct sighting own)
+{
+    return log_place_same_cluster(own.cluster, followed) &&
+           (has_taken_over(own, other) || has_taken_over(other, own));
+}
+
 bool backup_endpoints_find_rival(struct holdfast *db, const char *folder, struct log_place followed,
-                                 uint32_t timeout_ms, char out[HOLDFAST_URL_MAX])
+                                 const char *node, uint32_t timeout_ms, char out[HOLDFAST_URL_MAX])
 {
     char urls[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX];
     const size_t n = holdfast_nodes(db, urls, HOLDFAST_ENDPOINTS_MAX);
@@ -89,7 +130,8 @@ bool backup_endpoints_find_rival(struct holdfast *db, const char *folder, struct
         memcpy(out, urls[i], HOLDFAST_URL_MAX);
         const struct sighting seen = ask_status(db, out, timeout_ms);
         is_found = seen.has_leader && !log_place_same_cluster(seen.cluster, followed) &&
-                   count_runs(&listing, seen.cluster) > 0;
+                   count_runs(&listing, seen.cluster) > 0 &&
+                   !is_settled(seen, followed, ask_status(db, node, STATUS_LONG_TIMEOUT_MS));
     }
     backup_listing_fini(&listing);
     return is_found;

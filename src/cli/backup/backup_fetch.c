@@ -207,12 +207,35 @@ static void refresh_log_end(const struct fetcher *fetcher, const struct log_plac
     }
 }
 
-static bool is_stray(const struct fetcher *fetcher, const struct log_place *place,
-                     struct fetched *other)
+void backup_fetch_prefer_successor(struct fetcher *fetcher, const char *node, uint32_t timeout_ms,
+                                   struct fetched *fetched)
 {
-    return place != NULL && !log_place_same_cluster(other->block.end, *place) &&
-           backup_endpoints_find_cluster(fetcher->db, *place, STATUS_LONG_TIMEOUT_MS,
-                                         other->own_node);
+    char successor[HOLDFAST_URL_MAX];
+    if (!backup_endpoints_find_successor(fetcher->db, node, timeout_ms, successor))
+        return;
+    struct fetched end = ask(fetcher, successor, NULL, false);
+    if (end.outcome != FETCH_OTHER_LOG) {
+        holdfast_result_free(end.result);
+        return;
+    }
+    holdfast_result_free(fetched->result);
+    *fetched = end;
+    fetcher->has_continued = false;
+    memcpy(fetcher->node, successor, sizeof fetcher->node);
+}
+
+/* Another cluster than the one of `place` serves.  Changes the outcome if the backup must wait. */
+static void judge_other_cluster(struct fetcher *fetcher, struct log_place place,
+                                struct fetched *other)
+{
+    if (backup_endpoints_find_cluster(fetcher->db, place, STATUS_LONG_TIMEOUT_MS,
+                                      other->own_node)) {
+        other->outcome = FETCH_STRAY;
+        backup_fetch_prefer_successor(fetcher, other->own_node, STATUS_LONG_TIMEOUT_MS, other);
+    } else if (backup_endpoints_is_copy(fetcher->db, fetcher->node)) {
+        other->outcome = FETCH_COPY;
+        backup_fetch_change_node(fetcher); /* The real successor may be at a later endpoint. */
+    }
 }
 
 struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *place, bool is_stored)
@@ -243,9 +266,11 @@ struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *pla
     }
     const bool may_be_elsewhere =
         best.outcome == FETCH_DROPPED && !refresh_and_match_members(fetcher, dropped_at, n_dropped);
-    if (best.outcome == FETCH_OTHER_LOG && is_stray(fetcher, place, &best))
-        best.outcome = FETCH_STRAY;
-    else if (best.outcome != wanted && best.outcome != FETCH_FAILED)
+    if (best.outcome == FETCH_OTHER_LOG && place != NULL &&
+        !log_place_same_cluster(best.block.end, *place))
+        judge_other_cluster(fetcher, *place, &best);
+    if (best.outcome != wanted &&
+        (best.outcome == FETCH_OTHER_LOG || best.outcome == FETCH_DROPPED))
         refresh_log_end(fetcher, place, &best);
     best.may_be_elsewhere = may_be_elsewhere;
     fetcher->has_continued = best.outcome == FETCH_OK;

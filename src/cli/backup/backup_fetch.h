@@ -28,6 +28,7 @@ enum fetch_outcome {
     FETCH_FAILED,    /* No node has answered with a block. */
     FETCH_OTHER_LOG, /* The cluster is another one, or its log contradicts the saved one. */
     FETCH_STRAY,     /* Another cluster serves, but the saved one still answers at an endpoint. */
+    FETCH_COPY,      /* Only another cluster serves, which says that it is a test copy. */
     FETCH_DROPPED,   /* A node has dropped the wanted entries, and none has supplied them. */
     FETCH_OK,
 };
@@ -58,6 +59,10 @@ struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *pla
 bool backup_fetch_find_twin(const struct fetcher *fetcher, const char *node,
                             struct log_place cluster, uint32_t timeout_ms,
                             char out[HOLDFAST_URL_MAX]);
+/* Looks for a cluster that has taken over from the one at `node`.  If one answers, makes it the
+ * fetcher's node, and replaces *fetched by its log's end, with FETCH_OTHER_LOG. */
+void backup_fetch_prefer_successor(struct fetcher *fetcher, const char *node, uint32_t timeout_ms,
+                                   struct fetched *fetched);
 /* Makes the next fetch begin with another node. */
 void backup_fetch_change_node(struct fetcher *fetcher);
 

@@ -43,7 +43,7 @@
 
 enum {
     POLL_MS = 200, /* The time between two commits, and between two requests once caught up. */
-    SURVEY_MS = 30 * 1000, /* How often to learn the members, and to look for a rival. */
+    SURVEY_MS = 30 * 1000, /* How often to learn the members, and to look for other clusters. */
     /* How long to search for a member that still has dropped entries.  A gap is permanent, but
      * nothing is saved during the search. */
     SEARCH_S = 30,
@@ -78,7 +78,7 @@ struct backup_loop {
     struct connect_retry retry;
     enum fetch_outcome outcome; /* Of the last fetch. */
     bool has_more;
-    uint64_t next_survey_ms;
+    uint64_t next_survey_ms, next_search_ms; /* The search is for a cluster that has taken over. */
     /* The time spent in search of dropped entries.  Only a block resets it, so a run that is
      * dropped before its first block does not wait for the same member again. */
     uint64_t searched_ms;
@@ -295,18 +295,24 @@ static int poll_job(struct backup_loop *loop)
 
 /* ---- Entries and runs */
 
+/* A hung endpoint delays a search.  A busy cluster could meanwhile drop the entries that a new run
+ * needs, and so make each run fail before its first checkpoint. */
+static bool has_time_to_search(const struct backup_loop *loop)
+{
+    return !has_run(loop) || loop->base.state != BASE_NONE;
+}
+
 /* `followed` has just answered at `node`.  If it has a rival or a twin, only a person can tell
  * which of the two is the real cluster. */
 static bool exit_on_rival(struct backup_loop *loop, struct log_place followed, const char *node,
                           uint32_t timeout_ms)
 {
     char rival[HOLDFAST_URL_MAX];
-    /* A hung endpoint delays the search for a twin.  A busy cluster could meanwhile drop the
-     * entries that a new run needs, and so make each run fail before its first checkpoint. */
-    const bool has_time = !has_run(loop) || loop->base.state != BASE_NONE;
     const bool is_found =
-        backup_endpoints_find_rival(loop->session->db, loop->folder, followed, timeout_ms, rival) ||
-        (has_time && backup_fetch_find_twin(&loop->fetcher, node, followed, timeout_ms, rival));
+        backup_endpoints_find_rival(loop->session->db, loop->folder, followed, node, timeout_ms,
+                                    rival) ||
+        (has_time_to_search(loop) &&
+         backup_fetch_find_twin(&loop->fetcher, node, followed, timeout_ms, rival));
     if (!is_found)
         return false;
     loop->status = command_fail(COMMAND_FAILED,
@@ -354,7 +360,7 @@ static int begin_run(struct backup_loop *loop, const struct entry_block *start, 
     if (code == 0)
         say("beginning run %" PRIu64 ", because %s", loop->writer.head.run.number, why);
     loop->base.state = BASE_NONE;
-    loop->next_download_ms = loop->next_survey_ms = 0;
+    loop->next_download_ms = loop->next_survey_ms = loop->next_search_ms = 0;
     return code;
 }
 
@@ -417,7 +423,7 @@ static bool may_begin_run(struct backup_loop *loop, struct log_place cluster, bo
 
 static bool is_waiting(enum fetch_outcome outcome)
 {
-    return outcome == FETCH_FAILED || outcome == FETCH_STRAY;
+    return outcome == FETCH_FAILED || outcome == FETCH_STRAY || outcome == FETCH_COPY;
 }
 
 static void say_change(const struct backup_loop *loop, const struct fetched *fetched)
@@ -426,6 +432,8 @@ static void say_change(const struct backup_loop *loop, const struct fetched *fet
         say("another cluster serves at %s; waiting for this backup's cluster, which answers at %s; "
             "remove the addresses of the wrong one from --endpoints, and start the backup again",
             loop->fetcher.node, fetched->own_node);
+    else if (fetched->outcome == FETCH_COPY)
+        say("only a test copy serves; waiting for this backup's cluster");
     else if (fetched->outcome == FETCH_FAILED)
         say("cannot fetch entries: %s; trying again",
             fetched->result->error != HOLDFAST_OK
@@ -483,6 +491,12 @@ static int poll_once(struct backup_loop *loop)
     if (!connect_should_retry(&loop->retry, fetched.result)) {
         loop->status = client_fail(loop->session, fetched.result);
         return 0;
+    }
+    if (fetched.outcome == FETCH_OK && began_ms >= loop->next_search_ms &&
+        has_time_to_search(loop)) {
+        backup_fetch_prefer_successor(&loop->fetcher, loop->fetcher.node, STATUS_SHORT_TIMEOUT_MS,
+                                      &fetched);
+        loop->next_search_ms = began_ms + SURVEY_MS;
     }
     code = on_fetched(loop, &fetched, clock_monotonic_ms() - began_ms);
     holdfast_result_free(fetched.result);

@@ -88,7 +88,7 @@ int backup_job_remove_expired(const struct backup_job *job, uint64_t *removed)
 {
     char rival[HOLDFAST_URL_MAX];
     *removed = 0;
-    if (backup_endpoints_find_rival(job->session->db, job->folder, job->followed,
+    if (backup_endpoints_find_rival(job->session->db, job->folder, job->followed, job->node,
                                     STATUS_LONG_TIMEOUT_MS, rival))
         return JOB_SAW_RIVAL;
     int code = job->keep_ms != 0 ? backup_retention_apply(job->folder, job->keep_ms, removed) : 0;
