@@ -137,6 +137,31 @@ class OtherClusters(BackupTest):
             wait_fenced(old)
         follower.wait_following(2).wait_saved(put(survivor, "recovered"))
 
+    def recover_copy(self, node, flag):
+        """Returns the node of another cluster, recovered from a copy of the directory of `node`, which stops."""
+        self.assertEqual(node.stop(), 0)
+        other = Cluster(1, environment=STABLE_LEADER)
+        shutil.copytree(node.data, other.nodes[0].data)
+        self.assertEqual(run("recover", "--yes", flag, *other.nodes[0].flags()).returncode, 0)
+        return self.enterContext(other).wait_ready()
+
+    def test_the_backup_never_switches_to_a_copy_and_always_to_a_cluster_that_has_taken_over(self):
+        node = self.start(1)
+        self.follow().stop()
+        copy = self.recover_copy(node, "--copy")
+        follower = self.enterContext(Follower(self.folder, [node, copy]))
+        follower.prints("holdfast: only a test copy serves; .*")
+        self.cluster.start().wait_ready()
+        follower.wait_saved(put(node, "real"))
+        follower.stop()
+        self.assertEqual(len(follower.runs()), 1)
+
+        successor = self.recover_copy(node, "--take-over")
+        self.cluster.start().wait_ready()
+        follower = self.enterContext(Follower(self.folder, [node, copy, successor]))
+        follower.wait_saved(put(successor, "after"))
+        self.assertEqual((len(follower.runs()), set(saved(self.folder))), (2, {b"real", b"after"}))
+
 
 if __name__ == "__main__":
     main()

@@ -128,7 +128,7 @@ class Split(unittest.TestCase):
             for node in old:
                 self.assertIn("move their data aside", node.log())
                 printed = advice.paste(advice.logged(node)[-1]).stdout
-                self.assertRegex(printed, "(?s)move their data directories aside.*fencing tokens are lower")
+                self.assertRegex(printed, "(?s)move their data directories aside.*fencing tokens keep growing")
             os.rename(survivor.data, survivor.data + ".retired")
             for node in old:
                 wait_for("it answers", node.start().status)

@@ -1,0 +1,159 @@
+#!/usr/bin/env python3
+"""The commands of docs/operations/standby.md, on two sites with a slow link between them."""
+
+import contextlib
+import pathlib
+import unittest
+
+from support import ram_disk
+from support.cluster import HANG_S, Node, ask, main, wait_for
+from support.follower import Follower, exported
+from support.guides import blocks
+from support.load import Load, read_all
+from support.manual import PracticeCluster
+from support.members import wait_fenced, wait_members, wait_stored
+from support.slow_link import SlowLink
+
+PAGE = "docs/operations/standby.md"
+STABLE_MS = 10_000  # more than two of the longest election timeouts of the practice cluster
+
+setUpModule = ram_disk.use_in_module
+
+
+class TwoSites(PracticeCluster):
+    """The first site reaches the standby's raft address only through `link`."""
+
+    def __init__(self):
+        super().__init__()
+        self.standby_addr = self.localize("localhost:9004")
+        self.link = SlowLink(Node(self, "link", 0, self.free_ports["9004"]))
+        self.link.delay = 0.04
+
+    def close(self):
+        self.link.close()
+        super().close()
+
+    def start_node(self, command):
+        """A new process takes the place of the stopped one with its name."""
+        if f"--raft-addr={self.standby_addr}" in self.localize(command):
+            command += " " + self.link.flag
+        node = super().start_node(command)
+        node.command = command
+        self.nodes = [each for each in self.nodes if each.name != node.name or each.running()]
+        return node
+
+    def restart(self, nodes):
+        return [self.start_node(node.command) for node in nodes]
+
+    @contextlib.contextmanager
+    def link_down(self):
+        """Refuses new connections."""
+        target, self.link.target = self.link.target, ("127.0.0.1", self.ports.take())
+        yield
+        self.link.target = target
+
+
+def has_split(node):
+    return "split" in (node.status() or {}).get("alarms", ())
+
+
+class StandbySite(unittest.TestCase):
+    def setUp(self):
+        self.sites = self.enterContext(TwoSites())
+        self.first = list(self.sites.nodes)
+        self.sites.follow(PAGE, "Set up the standby", "See how far it lags")
+        self.sites.wait_announced()
+
+    def switch(self):
+        self.assertEqual(self.sites.node("node4").stop(), 0)
+        self.sites.follow(PAGE, "Switch to the standby")
+        standby = self.sites.node("node4")
+        wait_for("the standby leads", lambda: (standby.status() or {}).get("state") == "leader")
+        return standby
+
+    def token(self):
+        """Takes a lock as a client with the addresses of both sites."""
+        script = f"holdfast lock job --timeout={HANG_S}s -- printenv HOLDFAST_LOCK_TOKEN"
+        return int(self.sites.paste(self.sites.exports + script).split()[-1])
+
+    def add_first_site(self):
+        for node in self.first:
+            self.assertEqual(node.stop(), 0)
+        self.sites.follow(PAGE, "When the first site returns")
+        wait_for("the alarm ends", lambda: not any(map(has_split, self.sites.nodes)))
+
+    def test_the_first_site_loses_power_returns_and_is_added_again(self):
+        sites, old_token = self.sites, self.token()
+        with Load(sites, writers=1, pause=0.01, nodes=self.first) as load:
+            load.wait_progress()
+            (writer,) = load.writers
+            confirmed = list(writer.acknowledged)
+            wait_stored(sites)
+            load.wait_progress(10)
+            for node in self.first:
+                node.kill()
+        standby = self.switch()
+        kept = read_all(standby)
+        self.assertLessEqual({writer.key(i) for i in confirmed}, set(kept))
+        self.assertGreater(self.token(), old_token)
+
+        self.first = sites.restart(self.first)
+        for node in self.first:
+            wait_fenced(node)
+            self.assertEqual(node.request("POST", "/locks/job?ttl=1m").code(), "no_leader")
+        self.assertGreater(self.token(), standby.status()["revision"] - 100, "clients use the new cluster")
+
+        self.add_first_site()
+        remove, retire = blocks(PAGE, "Move back to the first site")
+        sites.run_block(remove.strip() + f" --timeout={HANG_S}s", "")
+        standby.process.wait(HANG_S)
+        sites.run_block(retire, "")
+        wait_members(sites, ["node1", "node2", "node3"])
+        sites.follow(PAGE, "Set up the standby", "See how far it lags")
+        self.assertEqual(read_all(sites.node("node4")), kept)
+
+    def test_a_link_that_returns_late_raises_split_and_the_backup_goes_on(self):
+        sites = self.sites
+        backup = self.enterContext(Follower(sites.directory + "/backup", sites.nodes)).wait_following()
+        for node in self.first:
+            node.kill()
+        with sites.link_down():
+            standby = self.switch()
+            backup.wait_following(2)
+            self.first = sites.restart(self.first)
+            wait_for("it answers", self.first[0].status)
+            self.assertEqual(ask(self.first[0], "PUT", "/kv/first", {"value": "site"}).status, 200)
+            stable_ms = self.first[0].status()["uptime_ms"] + STABLE_MS
+            wait_for("its leader is stable", lambda: self.first[0].status()["uptime_ms"] > stable_ms)
+        wait_for("both sites raise the alarm", lambda: all(map(has_split, sites.nodes)))
+        backup.stop()  # A backup looks for other clusters when it starts, and then only now and then.
+        backup = self.enterContext(Follower(backup.folder, [*self.first, standby])).wait_following()
+
+        sites.follow(PAGE, "While the sites cannot reach each other")
+        self.assertIn('"first"', pathlib.Path(sites.directory, "first-site.jsonl").read_text(encoding="utf-8"))
+        self.add_first_site()
+        backup.wait_saved(ask(sites.node("node1"), "PUT", "/kv/second", {"value": "site"}).json()["revision"])
+        self.assertEqual({b"first", b"second"} & set(exported(backup.folder)), {b"second"})
+        self.assertEqual(len(backup.runs()), 2)
+
+    def test_after_a_drill_production_survives_a_restart_of_all_its_nodes(self):
+        """The copy even takes the standby's raft address, where the first site finds it."""
+        sites = self.sites
+        self.assertEqual(sites.node("node4").stop(), 0)
+        sites.follow(PAGE, "Hold a drill", replace={"localhost:9005": "localhost:9004"})
+        for node in self.first:
+            node.kill()
+        self.first = sites.restart(self.first)
+
+        def is_refused(node):
+            links = (node.status() or {}).get("unreachable", ())
+            return any(link["raft_addr"] == sites.standby_addr and link["step"] == "refused" for link in links)
+
+        wait_for("the copy has refused each", lambda: all(map(is_refused, self.first)))
+        for node in self.first:
+            self.assertEqual(ask(node, "PUT", "/kv/after", {"value": "the drill"}).status, 200)
+            self.assertFalse(has_split(node))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,104 @@
+"""A learner fences the old members only if it has taken over, and going back keeps the fencing tokens growing."""
+
+import os
+import shutil
+import unittest
+
+from support.cluster import HANG_S, STABLE_LEADER, Cluster, ask, main, wait_for
+from support.commands import output_of, run
+from support.members import Joiner, health_code, wait_fenced, wait_stored
+from support.witness import wait_redundant
+
+
+def token(node):
+    endpoints, timeout = f"--endpoints={node.url}", f"--timeout={HANG_S}s"
+    return int(output_of("lock", "job", endpoints, timeout, "--", "printenv", "HOLDFAST_LOCK_TOKEN"))
+
+
+class TakeOver(unittest.TestCase):
+    def setUp(self):
+        """One voter and a learner, both stopped."""
+        self.cluster = self.enterContext(Cluster(1, environment=STABLE_LEADER))
+        self.voter = self.cluster.wait_ready()
+        flags = [flag for flag in self.voter.flags() if not flag.startswith("--peers")]
+        self.voter.flags = lambda: flags
+        self.learner = Joiner(self.cluster, "standby", "--learner").start()
+        self.cluster.nodes.append(self.learner)
+        self.cluster.wait_announced()
+        wait_stored(self.cluster)
+        for node in self.learner, self.voter:
+            self.assertEqual(node.stop(), 0)
+
+    def recover(self, *flags):
+        return run("recover", "--yes", *self.learner.flags(), *flags)
+
+    def test_the_operator_must_say_what_the_recovery_is_for(self):
+        self.assertEqual(self.recover("--take-over", "--copy").returncode, 2)
+        for lost in None, "state", "log":
+            with self.subTest(lost=lost):
+                if lost:
+                    os.rename(f"{self.learner.data}/{lost}", f"{self.cluster.directory}/aside")
+                refused = self.recover()
+                self.assertEqual(refused.returncode, 2)
+                self.assertRegex(refused.stderr, "(?s)--take-over.*--copy")
+                if lost:
+                    os.rename(f"{self.cluster.directory}/aside", f"{self.learner.data}/{lost}")
+        self.assertEqual(self.recover("--copy").returncode, 0)
+        self.assertRegex(self.recover("--take-over").stdout, "(?m)^recovered")
+        self.assertRegex(self.recover("--take-over").stdout, "^already recovered")
+        self.assertRegex(self.recover("--min-revision=5").stdout, "(?m)^recovered")
+        self.assertEqual(wait_for("it answers", self.learner.start().status)["purpose"], "take-over")
+
+        self.cluster.nodes = [self.learner]
+        self.cluster.nodes.append(Joiner(self.cluster, "later").start())
+        self.assertEqual(wait_for("it answers", self.cluster.nodes[-1].status)["purpose"], "take-over")
+
+    def test_the_fence_ends_when_the_learner_returns_or_by_resume(self):
+        data = self.learner.data
+        shutil.copytree(data, data + ".learner")
+        self.assertEqual(self.recover("--take-over").returncode, 0)
+        wait_for("it answers", self.learner.start().status)
+        wait_fenced(self.voter.start())
+        self.learner.stop()
+        os.rename(data, data + ".successor")
+        os.rename(data + ".learner", data)
+        self.learner.start()
+        wait_for("the fence ends", lambda: health_code(self.voter) != "fenced")
+        self.assertEqual(ask(self.voter, "PUT", "/kv/back", {"value": "1"}).status, 200)
+
+        for node in self.learner, self.voter:
+            node.stop()
+        shutil.rmtree(data)
+        os.rename(data + ".successor", data)
+        wait_for("it answers", self.learner.start().status)
+        wait_fenced(self.voter.start())
+        for node in self.learner, self.voter:
+            node.stop()
+        highest = 99_000_000_000_000
+        output_of("resume", f"--min-revision={highest}", *self.voter.flags())
+        self.assertGreater(token(self.voter.start()), highest)
+        revision = ask(self.voter, "PUT", "/kv/once", {"value": "1"}).json()["revision"]
+        self.voter.stop()
+        wait_for("it answers", self.voter.start().status)
+        self.assertEqual(ask(self.voter, "PUT", "/kv/once", {"value": "2"}).json()["revision"], revision + 1)
+
+
+class GoingBack(unittest.TestCase):
+    def test_the_first_token_is_higher_even_if_the_leader_was_never_fenced(self):
+        """Only the witness is resumed.  The request for the lock already waits when the other node is elected."""
+        with Cluster(2, witness=True, environment=STABLE_LEADER) as cluster:
+            (lost, survivor), witness = wait_redundant(cluster), cluster.witness
+            for node in cluster.nodes:
+                node.kill()
+            output_of("recover", "--yes", *survivor.flags())
+            abandoned = token(survivor.start())
+            wait_fenced(witness.start())
+            for node in survivor, witness:
+                node.stop()
+            output_of("resume", *witness.flags())
+            witness.start()
+            self.assertGreater(token(lost.start()), abandoned)
+
+
+if __name__ == "__main__":
+    main()
