@@ -26,6 +26,10 @@
 #include <string.h>
 
 struct core {
+    /* This node's vote for itself, if it became durable while the node must not vote.  The core
+     * waits for that vote without a timeout, so it gets it once the node may vote again. */
+    struct raft_msg own_vote;
+    bool withholds_own_vote;
     struct raft_update update; /* The update for the last event. */
     bool is_handling;
     /* The last term in which this node, as the new leader, reported to the Raft core which peers
@@ -374,8 +378,18 @@ void core_run(struct node *node)
     struct raft_msg loopback;
     if (node_now(node) >= core_deadline(node))
         handle(node, (struct raft_event){ .type = RAFT_TICK });
-    while (outbox_take_loopback(node, &loopback))
+    struct core *core = node->core;
+    if (core->withholds_own_vote && modes_can_vote(node)) {
+        core->withholds_own_vote = false;
+        handle(node, (struct raft_event){ .type = RAFT_RECV, .recv.msg = &core->own_vote });
+    }
+    while (outbox_take_loopback(node, &loopback)) {
+        if (loopback.type == RAFT_VOTE_REPLY && !modes_can_vote(node)) {
+            core->own_vote = loopback;
+            core->withholds_own_vote = true;
+        }
         handle(node, (struct raft_event){ .type = RAFT_RECV, .recv.msg = &loopback });
+    }
     if (node->role == RAFT_LEADER && node->core->silent_reported_term != node->term)
         report_silent_peers(node);
     for (uint32_t i = 0; i < node->n_peers; i++) {
