@@ -185,6 +185,8 @@ TEST(extreme_values_round_trip)
     frame = (struct frame){ .type = FRAME_REPORT, .report.backed_up_ms = 1795488714000 };
     frame.report.backup_end = (struct raft_position){ .index = 900, .term = 4 };
     expect_same_again(&frame);
+    frame.report.revision_floor = JUMP_REVISION_MAX;
+    expect_same_again(&frame);
 
     frame = (struct frame){ .type = FRAME_FORWARD, .request = 1 };
     frame.forward.timeout_ms = UINT32_MAX;

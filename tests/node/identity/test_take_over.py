@@ -85,7 +85,7 @@ class TakeOver(unittest.TestCase):
 
 class GoingBack(unittest.TestCase):
     def test_the_first_token_is_higher_even_if_the_leader_was_never_fenced(self):
-        """Only the witness is resumed.  The request for the lock already waits when the other node is elected."""
+        """Only the witness is resumed.  The lock is requested before the other node is elected."""
         with Cluster(2, witness=True, environment=STABLE_LEADER) as cluster:
             (lost, survivor), witness = wait_redundant(cluster), cluster.witness
             for node in cluster.nodes:
