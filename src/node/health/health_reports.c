@@ -20,7 +20,6 @@
 #include <node/identity/split.h>
 #include <node/log/log_writer.h>
 #include <node/replication/cluster_clock.h>
-#include <node/requests/writes/revision_floor.h>
 #include <node/shared/configs.h>
 #include <node/shared/modes.h>
 #include <node/shared/peers.h>
@@ -206,7 +205,7 @@ static void send_report(struct node *node, raft_id to, bool measure)
     frame.report.has_lasting_leader = split_has_lasting_leader(node);
     frame.report.backed_up_ms = node->backed_up_ms;
     frame.report.backup_end = backup_end_position(node);
-    if (revision_floor_is_ahead(node) && peer->cluster_version >= REPORT_FLOOR_VERSION)
+    if (node_is_below_floor(node) && peer->cluster_version >= REPORT_FLOOR_VERSION)
         frame.report.revision_floor = node->revision_floor;
     frame.report.witness = node_is_witness(node);
     if (frame.report.witness) {
@@ -228,7 +227,7 @@ void reports_accompany_votes(struct node *node, const struct raft_update *update
         const struct raft_msg *msg = &update->msgs[i];
         if (msg->type == RAFT_VOTE && node->leader == 0 && cluster_clock_wants_reading(node))
             send_report(node, msg->to, true);
-        else if (msg->type == RAFT_VOTE_REPLY && revision_floor_is_ahead(node))
+        else if (msg->type == RAFT_VOTE_REPLY && node_is_below_floor(node))
             send_report(node, msg->to, false);
     }
 }

@@ -50,6 +50,13 @@ static inline bool node_awaits_revision_jump(const struct node *node)
            statemachine_applied(node->sm) < node->config.identity.recovered_at;
 }
 
+/* Whether the revision has yet to jump after `holdfast resume` (requests/writes/revision_floor.h).
+ * That stays true on a witness, which has no revision. */
+static inline bool node_is_below_floor(const struct node *node)
+{
+    return node->revision_floor != 0 && node->revision_floor > statemachine_revision(node->sm);
+}
+
 /* Whether this node's data differs from the other members', or is suspected to differ
  * (identity/digest_check.h).  No client may see such data. */
 static inline bool node_is_diverged(const struct node *node)

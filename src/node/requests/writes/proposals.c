@@ -18,7 +18,6 @@
 #include <node/requests/writes/charge_limit.h>
 #include <node/requests/writes/expensive_writes.h>
 #include <node/requests/writes/pending_writes.h>
-#include <node/requests/writes/revision_floor.h>
 #include <node/requests/writes/writes.h>
 #include <node/shared/modes.h>
 #include <node/space/space.h>
@@ -251,7 +250,7 @@ void proposals_run(struct node *node)
     }
     if (flush_limit_work(node, 1) == 0) /* The state's write buffer is full. */
         return;
-    if (revision_floor_is_ahead(node)) {
+    if (node_is_below_floor(node)) {
         propose_first(node, leads_to_floor);
     } else if (expensive_writes_next_is_due(node, EXPENSIVE_READS)) {
         propose_expensive(node, EXPENSIVE_READS);

@@ -12,6 +12,7 @@
 #include <node/shared/modes.h>
 #include <node/shared/timeouts.h>
 #include <raft/raft.h>
+#include <statemachine/statemachine.h>
 #include <storage/meta_table.h>
 #include <wire/command/command.h>
 
@@ -39,7 +40,7 @@ static void on_jump_ended(struct op *op)
 void revision_floor_run(struct node *node)
 {
     /* A new leader's log may already have the jump, so it first applies the earlier terms. */
-    if (node->role != RAFT_LEADER || !revision_floor_is_ahead(node) ||
+    if (node->role != RAFT_LEADER || !node_is_below_floor(node) ||
         statemachine_applied_term(node->sm) != node->term ||
         node->now_ms < node->writes->next_jump_ms || !modes_can_begin_background_work(node))
         return;

@@ -10,13 +10,6 @@
 #define NODE_REQUESTS_WRITES_REVISION_FLOOR_H
 
 #include <node/shared/node_private.h>
-#include <statemachine/statemachine.h>
-
-/* Always true on a witness that knows of a floor, because it has no revision. */
-static inline bool revision_floor_is_ahead(const struct node *node)
-{
-    return node->revision_floor != 0 && node->revision_floor > statemachine_revision(node->sm);
-}
 
 /* Reads the floor from the log. */
 void revision_floor_start(struct node *node);
