@@ -487,8 +487,8 @@ void real_split_play(struct real_world *w, void (*must_write)(struct real_world 
     bool is_ignored = second.scene > SCENE_IN_PLACE && second.scene != SCENE_LIE;
     bool restarts = second.scene == SCENE_LOST || is_ignored;
     if (second.scene == SCENE_OLDER || (restarts && sim_below(&w->random, 2) == 0))
-        old =
-            (struct lineage){ 4711, 1000 }; /* from its next start, it is itself a recovered one */
+        old = (struct lineage){ .origin = 4711,
+                                .founded_ms = 1000 }; /* recovered, from its next start */
     for (uint32_t i = 0; i < o->n; i++) {
         w->node[i].disk->identity.lineage = old;
         if (!(members >> i & 1))
