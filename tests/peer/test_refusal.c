@@ -20,13 +20,17 @@ LOOP_TEST(each_kind_arrives_with_the_lineage_whatever_the_sentence_says, 0, REFU
 {
     struct refusal sent;
     refusal_set(&sent, (enum refusal_kind)_i, "removed: %0*d", ERROR_TEXT_MAX, 0);
-    sent.lineage = (struct lineage){ .origin = UINT64_MAX, .founded_ms = 1700000000000 };
+    sent.lineage = (struct lineage){ .origin = UINT64_MAX,
+                                     .founded_ms = 1700000000000,
+                                     .purpose = PURPOSE_TAKE_OVER };
     strcpy(sent.raft_addr, "[::1]:7000");
     struct refusal received = round_trip(&sent);
     ck_assert_int_eq(received.kind, _i);
     ck_assert_str_eq(received.why.text, sent.why.text);
     ck_assert_str_eq(received.raft_addr, sent.raft_addr);
-    ck_assert_mem_eq(&received.lineage, &sent.lineage, sizeof sent.lineage);
+    ck_assert_uint_eq(received.lineage.origin, sent.lineage.origin);
+    ck_assert_uint_eq(received.lineage.founded_ms, sent.lineage.founded_ms);
+    ck_assert_int_eq(received.lineage.purpose, sent.lineage.purpose);
 }
 
 TEST(a_removal_has_its_cause_and_a_possible_number_of_voters)
