@@ -28,6 +28,7 @@
 #include <node/identity/refusals.h>
 #include <node/identity/split.h>
 #include <node/identity/survivors.h>
+#include <node/identity/verdict.h>
 #include <node/inbox.h>
 #include <node/log/leader_promise.h>
 #include <node/log/log_writer.h>
@@ -139,8 +140,10 @@ static void on_update(struct node *node, const struct raft_update *update, bool 
     node->vote = update->vote;
     if (update->what & RAFT_FETCH_SNAPSHOT)
         inbox_want_snapshot(node);
-    if (update->what & RAFT_CONTRADICTED)
+    if (update->what & RAFT_CONTRADICTED) {
         lost_on_contradiction(node, update);
+        verdict_run(node);
+    }
     for (uint32_t i = 0; i < update->n_reads; i++)
         reads_on_index(node, update->reads[i].tag, update->reads[i].ok, update->reads[i].index);
     if (!new_leader)
@@ -194,6 +197,7 @@ static void on_refused(void *arg, raft_id peer, const struct refusal *refusal)
     struct node *node = arg;
     split_on_refused(node, peer, refusal);
     enum refusal_outcome outcome = refusals_evaluate(node, peer, refusal);
+    verdict_run(node);
     if (outcome == REFUSAL_PROVES_REPLACEMENT)
         node->host.refused(node->host.arg, refusal);
     else if (outcome == REFUSAL_PROVES_REMOVAL)
@@ -675,9 +679,9 @@ static const struct node_task TASKS[] = {
      * tasks that answer requests. */
     { .start = split_start, .run = split_run, .runs_on_witness = true },
     { .run = refusals_run },
-    { .run = lost_run, .runs_on_witness = true },
-    { .run = end_refused_requests, .runs_on_witness = true },
     { .run = survivors_run, .runs_on_witness = true },
+    { .start = verdict_start, .run = verdict_run, .runs_on_witness = true },
+    { .run = end_refused_requests, .runs_on_witness = true },
     { .start = leadership_start, .run = leadership_run },
 
     /* Apply committed entries, and then notify the watchers.  Clients are waiting for both tasks,

@@ -24,6 +24,7 @@
 #include <base/progress_report.h>
 #include <node/obstacle.h>
 #include <node/op.h>
+#include <node/situation.h>
 #include <peer/peer.h>
 #include <peer/refusal.h>
 #include <raft/raft.h>
@@ -251,10 +252,8 @@ struct node_status {
     uint64_t file_bytes;             /* The combined size of the log's and the state's files. */
     uint64_t unused_bytes;           /* The part of `file_bytes` that consists of free pages. */
     bool importing;                  /* True while an import from etcd is in progress. */
-    /* True if this node has detected a split into an old and a new cluster.  The new cluster comes
-     * from a restore or a recovery, or from members that lost their disks and started empty.
-     * struct node_cluster has the details. */
-    bool split;
+    /* struct node_cluster has the addresses that belong to these. */
+    situation_set situations;
     bool has_identities; /* True if the state contains any role or token. */
     bool auth_enabled;
     uint64_t wall_ms;

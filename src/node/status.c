@@ -19,6 +19,7 @@
 #include <node/health/serving.h>
 #include <node/identity/split.h>
 #include <node/identity/survivors.h>
+#include <node/identity/verdict.h>
 #include <node/log/log_writer.h>
 #include <node/node.h>
 #include <node/replication/cluster_clock.h>
@@ -137,7 +138,7 @@ void node_status(const struct node *node, struct node_status *out)
         .auth_enabled = node->auth_enabled,
         .has_identities = statemachine_has_identities(node->sm),
         .importing = statemachine_is_importing(node->sm),
-        .split = split_other_cluster(node) != NULL || survivors_alarm_is_due(node),
+        .situations = verdict_situations(node),
         .heartbeat_ms = node->config.heartbeat_ms,
         .wall_ms = node->host.wall_ms(node->host.arg),
         .clock_ms = cluster_clock_now(node),

@@ -16,6 +16,7 @@
 #include <base/slice.h>
 #include <node/node.h>
 #include <node/obstacle.h>
+#include <node/situation.h>
 #include <peer/refusal.h>
 #include <raft/raft.h>
 #include <server/bootstrap/rejoin_advice.h>
@@ -27,6 +28,7 @@
 
 #include <event2/event.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -112,11 +114,7 @@ static void advise_on_late_start(struct cluster_log *log, raft_id peer,
     bool logged_recently = log->late_logged_ms != 0 && now - log->late_logged_ms < ADVICE_AGAIN_MS;
     if (!status.bootstrapping || raft_addr == NULL || !peer_has_cluster || logged_recently)
         return;
-    char *command = server_rejoin_command(log->process, raft_addr, NULL);
-    log_error("another member has begun a cluster without this node; to join it, stop this node "
-              "and run this",
-              "command=\"%s\"", command);
-    free(command);
+    server_advise(log->process, SITUATION_STARTED_LATE, raft_addr);
     log->late_logged_ms = now;
 }
 
@@ -175,9 +173,7 @@ static uint64_t silence_limit_ms(const struct cluster_log *log)
 
 struct voter_count {
     uint32_t voters, seen, needed, witnesses;
-    /* The raft address that sorts first (strcmp) among the voters that we have heard from recently,
-     * not counting witnesses.  It is "" if there is no such voter.  log_first_start advises
-     * starting the cluster from that node. */
+    /* The running voter that should found the cluster if others are missing, or "". */
     char lowest_addr[ADDRESS_MAX + 1];
     /* The raft addresses of the voters that this node has not heard from recently, separated by
      * commas. */
@@ -189,6 +185,7 @@ static void count_voters(const struct cluster_log *log, const struct node_status
 {
     struct node_member members[MEMBERS_MAX];
     uint32_t n = node_members(log->process->node, members);
+    const char *founder = NULL;
     *out = (struct voter_count){ 0 };
     for (uint32_t i = 0; i < n; i++) {
         if (!members[i].voter)
@@ -201,11 +198,9 @@ static void count_voters(const struct cluster_log *log, const struct node_status
             continue;
         }
         out->seen++;
-        bool is_lowest =
-            out->lowest_addr[0] == '\0' || strcmp(members[i].raft_addr, out->lowest_addr) < 0;
-        if (is_lowest && !members[i].witness)
-            memcpy(out->lowest_addr, members[i].raft_addr, sizeof out->lowest_addr);
+        founder = situation_choose_founder(founder, members[i].raft_addr, members[i].witness);
     }
+    snprintf(out->lowest_addr, sizeof out->lowest_addr, "%s", founder != NULL ? founder : "");
     /* A new cluster needs all of its initial members to start.  Later a majority is enough. */
     out->needed = status->bootstrapping ? out->voters : out->voters / 2 + 1;
 }
@@ -275,7 +270,10 @@ static void log_first_start(struct cluster_log *log, const struct node_status *s
     if (has_advised && strcmp(count.lowest_addr, log->advised_addr) >= 0)
         return;
     memcpy(log->advised_addr, count.lowest_addr, sizeof count.lowest_addr);
-    server_advise_on_first_start(log->process, count.lowest_addr, status->applied > 0);
+    server_advise(log->process,
+                  status->applied > 0 ? SITUATION_RESTORED_FOUNDERS_MISSING
+                                      : SITUATION_FOUNDERS_MISSING,
+                  count.lowest_addr);
 }
 
 /* Logs an error if a witness prevents an election although enough voters are running.  There are
@@ -295,10 +293,8 @@ static void log_witness(struct cluster_log *log, const struct node_status *statu
                   "doctor\"",
                   status->waits_for, status->last, status->refused_by_mark);
     else if (status->bootstrapping && count.witnesses > 1)
-        log_error("a cluster has at most one witness",
-                  "witnesses=%u advice=\"on all witnesses but "
-                  "one, move the data directory aside and start without --witness\"",
-                  count.witnesses);
+        log_error(SITUATIONS[SITUATION_MANY_WITNESSES].sentence, "witnesses=%u advice=\"%s\"",
+                  count.witnesses, SITUATIONS[SITUATION_MANY_WITNESSES].advice);
     else
         return;
     log->witness_logged_ms = now;

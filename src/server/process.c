@@ -29,6 +29,7 @@
 #include <http/http.h>
 #include <node/node.h>
 #include <node/op.h>
+#include <node/situation.h>
 #include <peer/peer.h>
 #include <peer/refusal.h>
 #include <raft/raft.h>
@@ -315,11 +316,13 @@ static int refuse_move(const struct process *process)
     char others[MEMBERS_MAX * (ADDRESS_MAX + 1)] = "";
     for (uint32_t i = 0; i < options->peers.n; i++)
         text_append(others, sizeof others, ",", options->peers.at[i]);
+    char advice[sizeof others + 100] = "";
+    situation_append_advice(
+        advice, sizeof advice, SITUATION_MOVED,
+        (struct blanks){ .join = options->peers.n > 0 ? others : options->raft_addr });
     return usage_error(
-        "the data directory %s/%s belongs to the node with the raft address %s, not %s; if it "
-        "has moved there, start it with --join=%s instead of --peers",
-        options->data_dir, options->id, process->stored_raft_addr, options->raft_addr,
-        options->peers.n > 0 ? others : options->raft_addr);
+        "the data directory %s/%s belongs to the node with the raft address %s, not %s; %s",
+        options->data_dir, options->id, process->stored_raft_addr, options->raft_addr, advice);
 }
 
 /* Refuses to start a node that was removed from its cluster.  Call this after open_node, because
@@ -334,10 +337,11 @@ static int check_removed(struct process *process)
         process->after_stop = AFTER_STOP_REJOIN;
         return EXIT_STATUS_REFUSED;
     }
-    char *command = server_rejoin_command(process, NULL, NULL);
+    const struct advised_command *rejoin = &SITUATIONS[SITUATION_REMOVED].commands[0];
+    char *command = server_spell_command(process, rejoin, NULL);
     log_flush();
-    command_fail(EXIT_STATUS_REFUSED,
-                 "this node was removed from its cluster; to become a member again: %s", command);
+    command_fail(EXIT_STATUS_REFUSED, "this node was removed from its cluster; %s: %s",
+                 rejoin->label, command);
     free(command);
     return EXIT_STATUS_REFUSED;
 }
@@ -475,7 +479,13 @@ static struct process *process_of(void *arg)
 
 static void on_refused(void *arg, const struct refusal *refusal)
 {
-    server_refused(process_of(arg), refusal);
+    const struct process *process = process_of(arg);
+    const char *by =
+        process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
+    /* For a duplicate, --replace would remove the other process from the cluster. */
+    if (refusal->kind != REFUSED_DUPLICATE)
+        server_advise(process, SITUATION_REFUSED, by);
+    panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", refusal->why.text);
 }
 
 static void on_fenced(void *arg, const char *raft_addr)
@@ -484,7 +494,7 @@ static void on_fenced(void *arg, const char *raft_addr)
     struct error_text why;
     if (process->directory != NULL && fence_file_write(process->path, raft_addr, &why) != OK)
         log_warn("the fence is recorded only in the log", "why=\"%s\"", why.text);
-    server_advise_on_fence(process, raft_addr);
+    server_advise(process, SITUATION_FENCED, raft_addr);
 }
 
 static void on_unfenced(void *arg)
@@ -504,11 +514,10 @@ static void on_removed(void *arg, const char *why)
         begin_stop(process, REMOVED_STOP_MS);
         return;
     }
-    char *command = server_rejoin_command(process, NULL, NULL);
     log_warn("this node was removed from the cluster and is stopping; keep its data directory "
              "until holdfast doctor finds the cluster healthy",
-             "why=\"%s\" to_come_back=\"%s\"", why, command);
-    free(command);
+             "why=\"%s\"", why);
+    server_advise(process, SITUATION_REMOVED, NULL);
     if (process->stop_deadline_ms == 0)
         begin_stop(process, REMOVED_STOP_MS);
 }
@@ -701,12 +710,11 @@ static int check_former_data(struct process *process)
      * shell command that they suggest.  So log the reason, then the safe command that fetches the
      * data from the cluster, and last the shell command in `give_up`, which discards the data. */
     int status = err == ERR_LOCKED ? postpone_start(why.text) : refuse_start(why.text);
-    if (err != ERR_LOCKED)
-        server_advise_joining(process);
+    /* Without peers there is no cluster to fetch data from, and --discover has found none. */
+    if (err != ERR_LOCKED && options->peers.n > 0 && !process->must_discover)
+        server_advise(process, SITUATION_LOST_DIRECTORY, NULL);
     if (give_up != NULL)
-        log_error("only to give up the earlier data and create an empty cluster, run this and "
-                  "start the node again",
-                  "command=\"%s\"", give_up);
+        log_error(SITUATIONS[SITUATION_FORMER_DATA].sentence, "command=\"%s\"", give_up);
     free(give_up);
     return status;
 }

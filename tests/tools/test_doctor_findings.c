@@ -699,11 +699,13 @@ TEST(different_state_digests_and_alarms_are_reported)
 {
     strcpy(cluster.nodes[2].digest, "e");
     raise_alarm(2, "state_differs");
+    cluster.nodes[2].situations = 1U << SITUATION_STATE_DIFFERS;
     raise_alarm(2, "odd");
     raise_alarm(2, "no_space");
     raise_alarm(2, "quota");
     expect(5, 0, "problem  n3: has different data from n1 after entry 90");
-    ck_assert_ptr_nonnull(strstr(text, "problem  n3: alarm state_differs: its data differs"));
+    ck_assert_ptr_nonnull(
+        strstr(text, "problem  n3: alarm state_differs: this node's data differs"));
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: alarm quota: its data is at the quota"));
     ck_assert_ptr_null(strstr(text, "no_space"));
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: alarm odd: see holdfast-api(7)"));
@@ -904,4 +906,61 @@ LOOP_TEST(at_most_five_refused_clients_are_named, 5, 7)
     expect(0, (unsigned)_i,
            _i == 5 ? "c5 was refused 2 times in the last minute (limit: rate)"
                    : "limits have also refused 1 other client;");
+}
+
+/* The members of n2's /status.  Release 0.3.0 names no situations. */
+static const struct {
+    const char *members, *finding;
+} STATUSES[] = {
+    { "\"alarms\":[\"split\"],\"newer_cluster_at\":\"h:9003\"",
+      "`holdfast member remove h:9003 --endpoints=http://h:8001`" },
+    { "\"alarms\":[\"split\"],\"other_cluster_at\":\"h:9009\"",
+      "n2: alarm split, with the node at h:9009: a node of another cluster" },
+    { "\"alarms\":[\"state_differs\"]", "keep that directory" },
+    { "\"alarms\":[\"state_undecided\"]", "it may have the only copy of acknowledged writes" },
+    { "\"not_ready\":[\"disputed\"]", "n2: another cluster lists this node" },
+    { "\"alarms\":[\"split\"],\"newer_cluster_at\":\"h:9004\","
+      "\"situations\":[{\"name\":\"of_a_later_release\"},{\"name\":\"taken_over\"}]",
+      "send all clients to the newer cluster" },
+};
+
+static void read_situations_of(unsigned i, const char *members)
+{
+    static struct observed_node read;
+    char json[400];
+    snprintf(json, sizeof json, "{%s}", members);
+    (void)doctor_read_status((struct holdfast_bytes){ json, strlen(json) }, 0, 0, &read);
+    cluster.nodes[i].alarms = read.alarms;
+    cluster.nodes[i].situations = read.situations;
+    strcpy(cluster.nodes[i].other_cluster_at, read.other_cluster_at);
+    strcpy(cluster.id, "c");
+}
+
+LOOP_TEST(a_situation_is_one_problem_with_or_without_its_name, 0,
+          sizeof STATUSES / sizeof *STATUSES)
+{
+    read_situations_of(1, STATUSES[_i].members);
+    expect(1, 0, STATUSES[_i].finding);
+}
+
+TEST(fenced_nodes_of_the_last_release_get_both_ways_out)
+{
+    cluster.from_leader = false;
+    for (unsigned i = 0; i < 3; i++)
+        read_situations_of(
+            i, "\"alarms\":[\"split\"],\"not_ready\":[\"fenced\"],\"newer_cluster_at\":\"h:9009\"");
+    expect(1, 0, "start it with --join=h:9009 instead of --peers; to go back");
+}
+
+LOOP_TEST(of_two_serving_clusters_doctor_prefers_only_one_that_has_taken_over, 0, 2)
+{
+    read_situations_of(1, _i == 0 ? "" : "\"situations\":[{\"name\":\"taken_over\"}]");
+    cluster.n_members = 1;
+    cluster.nodes[0].lineage.founded_ms = 1;
+    strcpy(cluster.nodes[1].cluster, "old");
+    cluster.n_nodes = 2;
+    doctor_diagnose(&report, &cluster);
+    fflush(report.out);
+    ck_assert_uint_eq(count_text("to the newer one, which has taken over; compare"), _i == 1);
+    ck_assert_uint_eq(count_text("the newer one after a deliberate switch, or the old"), _i == 0);
 }

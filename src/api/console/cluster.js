@@ -215,7 +215,6 @@ const ADVICE = {
   reload_refused: "It could not start again with its present files. To see why: holdfast reload",
   auth_open: "Restart all nodes with --auth --optional=auth, then without --optional.",
   importing: "Cut over with holdfast etcd-import, or undo it with --abort.",
-  split: "A second cluster may be serving. Run: holdfast doctor",
 };
 const DEGRADED_ALARMS = { disk: "disk_slow", network: "network_slow", clock: "clock_wrong" };
 const alarmLine = (name, alarm) =>
@@ -260,7 +259,11 @@ function leaderLines(info, { name }) {
 
 export const troubles = (info, status) => [
   ...(status.space.cause ? [`${status.name} cannot store more: ${status.space.cause}; ${status.space.advice}.`] : []),
+  ...status.situations.map(({ alarm, why, advice }) =>
+    alarm ? `Alarm on ${status.name}: ${alarm}: ${why}; ${advice}.` : `${status.name}: ${why}; ${advice}.`,
+  ),
   ...status.alarms
+    .filter(alarm => !status.situations.some(situation => situation.alarm === alarm))
     .filter(alarm => alarm !== "no_space" || !(status.space.cause || status.alarms.includes("quota"))) // the quota raises both
     .map(alarm => alarmLine(status.name, alarm)),
   ...(status.space.low && !status.space.cause && !status.alarms.includes("no_space") ? [lowSpaceLine(status)] : []),

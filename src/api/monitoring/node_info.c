@@ -28,8 +28,8 @@
 #include <node/node.h>
 #include <node/obstacle.h>
 #include <node/op.h>
+#include <node/situation.h>
 #include <peer/refusal.h>
-#include <statemachine/statemachine.h>
 #include <storage/directory_identity.h>
 #include <tls/tls.h>
 #include <wire/member_report.h>
@@ -37,6 +37,7 @@
 
 #include <event2/event.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { WAITING_SILENCE_MS = 2000, SLOW_DISK_US = 250 * 1000, DAY_S = 24 * 60 * 60 };
@@ -170,13 +171,13 @@ void alarms_of(const struct api *api, const struct node_status *status, struct a
         { "no_space", status->no_space },
         { "quota", status->at_quota },
         { "state_damaged", status->repairing },
-        { "state_differs", status->divergence == DIVERGENCE_CONFIRMED },
-        { "state_undecided", status->divergence == DIVERGENCE_UNDECIDED },
+        { "state_differs", situations_raise(status->situations, "state_differs") },
+        { "state_undecided", situations_raise(status->situations, "state_undecided") },
         { "certificate_expires", days_left(api, status->wall_ms) < CERTIFICATE_WARN_DAYS },
         { "reload_refused", api->is_reload_refused },
         { "auth_open", status->has_identities && !requires_auth },
         { "importing", status->importing },
-        { "split", status->split },
+        { "split", situations_raise(status->situations, "split") },
         { "unknown_entry", status->unknown_entry != 0 },
     };
     static_assert(sizeof all / sizeof all[0] == ALARMS, "ALARMS counts the rows");
@@ -260,6 +261,28 @@ static void write_links(struct json *out, const struct node_cluster *cluster)
     if (cluster->other.raft_addr[0] != '\0')
         json_text(out, cluster->other.is_newer ? "newer_cluster_at" : "other_cluster_at",
                   cluster->other.raft_addr);
+}
+
+static void write_situations(struct json *out, const struct node_status *status,
+                             const struct node_cluster *cluster)
+{
+    const struct blanks blanks = { .address = cluster->other.raft_addr,
+                                   .url = status->leader_http };
+    json_open(out, "situations", '[');
+    for (enum situation s = 0; s < NAMED_SITUATIONS; s++) {
+        if (!situations_have(status->situations, s))
+            continue;
+        char *advice = situation_advice(s, blanks);
+        json_open(out, NULL, '{');
+        json_text(out, "name", SITUATIONS[s].name);
+        if (SITUATIONS[s].alarm != NULL)
+            json_text(out, "alarm", SITUATIONS[s].alarm);
+        json_text(out, "why", SITUATIONS[s].sentence);
+        json_text(out, "advice", advice);
+        json_close(out, '}');
+        free(advice);
+    }
+    json_close(out, ']');
 }
 
 static void write_survivors(struct json *out, const struct node_cluster *cluster)
@@ -471,6 +494,7 @@ static void status_done(struct call *call)
     if (status->bootstrapping)
         write_waiting(&out, call->op.cluster);
     write_links(&out, call->op.cluster);
+    write_situations(&out, status, call->op.cluster);
     write_survivors(&out, call->op.cluster);
     write_redundancy(&out, status, call->op.cluster);
     write_fetch(&out, status);

@@ -117,33 +117,15 @@ static void remember_digest(struct node *node, raft_index index, uint64_t digest
 
 /* ---- recording whether this node's data differs */
 
-static void log_divergence(const struct node *node, enum state_divergence divergence,
-                           raft_index index)
-{
-    if (divergence == DIVERGENCE_CONFIRMED)
-        log_error("this node's data differs from the majority's; it serves no clients until it "
-                  "is replaced: stop it, move its data directory aside, and start it with --join "
-                  "and --replace",
-                  "index=%" PRIu64 " digest=%016" PRIx64 " agreed_index=%" PRIu64
-                  " agreed=%016" PRIx64,
-                  statemachine_applied(node->sm), statemachine_digest(node->sm), index,
-                  node->digests->agreed.digest);
-    else if (divergence == DIVERGENCE_UNDECIDED)
-        log_error("the members hold different data and no majority agrees; the affected members "
-                  "serve no clients until one does: start the members that are down, or run "
-                  "holdfast recover on the member whose data is right; if the others serve, keep "
-                  "a copy of this data directory, and replace this member",
-                  "index=%" PRIu64 " see=\"holdfast doctor\"", index);
-    else
-        log_info("this node's data matches the majority's; serving again", "index=%" PRIu64, index);
-}
-
 static void set_divergence(struct node *node, enum state_divergence divergence, raft_index index)
 {
     if (statemachine_divergence(node->sm) == divergence ||
         statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED)
         return;
-    log_divergence(node, divergence, index);
+    log_info("compared this node's data with the other members'",
+             "index=%" PRIu64 " agreed=%016" PRIx64 " applied=%" PRIu64 " digest=%016" PRIx64,
+             index, node->digests->agreed.digest, statemachine_applied(node->sm),
+             statemachine_digest(node->sm));
     statemachine_set_divergence(node->sm, divergence, index);
     node->digests->changed = true;
     node_wake(node);

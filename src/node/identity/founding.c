@@ -5,6 +5,7 @@
 #include <node/identity/refusals.h>
 #include <node/shared/configs.h>
 #include <node/shared/peers.h>
+#include <node/situation.h>
 
 #include <inttypes.h>
 
@@ -12,29 +13,26 @@ enum { STALL_MS = 250 };
 
 void founding_start(struct node *node)
 {
-    node->modes.listening = node->config.founder_listens_ms > 0 && !node_is_witness(node) &&
-                            configs_bootstrapping(node) &&
-                            refusals_is_fresh_cluster_id(node, node->config.identity.cluster);
-    if (node->modes.listening)
-        log_info("waiting before founding a new cluster: if this node has lost its data, the "
-                 "members of its former cluster will call it",
-                 "wait_ms=%" PRIu32, node->config.founder_listens_ms);
+    node->evidence.awaits_calls = node->config.founder_listens_ms > 0 && !node_is_witness(node) &&
+                                  configs_bootstrapping(node) &&
+                                  refusals_is_fresh_cluster_id(node, node->config.identity.cluster);
 }
 
 void founding_run(struct node *node)
 {
-    if (!node->modes.listening)
+    if (!node->evidence.awaits_calls)
         return;
     /* The time counts from the first iteration, because no call is accepted before then.  It
      * starts again after a stall, during which calls may have queued up unheard. */
     if (node->listen_until_ms == 0 || node->now_ms > node->listen_until_ms + STALL_MS)
         node->listen_until_ms = node->now_ms + node->config.founder_listens_ms;
-    node->modes.listening = node->now_ms < node->listen_until_ms && configs_bootstrapping(node);
+    node->evidence.awaits_calls =
+        node->now_ms < node->listen_until_ms && configs_bootstrapping(node);
 }
 
 uint64_t founding_deadline(const struct node *node)
 {
-    return node->modes.listening ? node->listen_until_ms : UINT64_MAX;
+    return node->evidence.awaits_calls ? node->listen_until_ms : UINT64_MAX;
 }
 
 /* A new caller gets the time to answer our greeting.  A caller with our cluster's id that is not a
@@ -42,7 +40,7 @@ uint64_t founding_deadline(const struct node *node)
  * if our greeting never arrives.  Any other caller may just have wrong flags. */
 void founding_on_message(struct node *node, const struct envelope *envelope)
 {
-    if (!node->modes.listening || envelope->raft_addr == NULL)
+    if (!node->evidence.awaits_calls || envelope->raft_addr == NULL)
         return;
     struct peer *peer = peers_find(node, envelope->from);
     bool has_our_cluster_id = envelope->cluster == node->config.identity.cluster;
@@ -60,15 +58,10 @@ void founding_on_message(struct node *node, const struct envelope *envelope)
 void founding_on_turned_away(void *arg, const char *from)
 {
     struct node *node = arg;
-    if (!node->modes.listening)
+    const struct situation_row *row = &SITUATIONS[SITUATION_OTHER_SECURITY];
+    if (!node->evidence.awaits_calls)
         return;
     node->listen_until_ms = node_now(node) + node->config.founder_listens_ms;
     if (peers_may_log(node, NULL))
-        log_recurring(LOG_LEVEL_WARN,
-                      "not founding a cluster while a node with other security settings calls: "
-                      "its cluster may have this address already",
-                      "from=%s advice=\"stop this node, move its still empty data directory aside, "
-                      "and start it with the caller's --auth, --insecure, and cluster key or peer "
-                      "certificates; if the caller's are wrong, correct or stop the caller\"",
-                      from);
+        log_recurring(LOG_LEVEL_WARN, row->sentence, "from=%s advice=\"%s\"", from, row->advice);
 }

@@ -19,9 +19,9 @@
 #include <node/shared/node_private.h>
 #include <wire/frame/envelope.h>
 
-/* Sets `modes.listening` if this node is about to found an empty cluster. */
+/* Sets `evidence.awaits_calls` if this node is about to found an empty cluster. */
 void founding_start(struct node *node);
-/* Clears that mode when its time has passed, or another founder has been elected. */
+/* Clears it when its time has passed, or another founder has been elected. */
 void founding_run(struct node *node);
 uint64_t founding_deadline(const struct node *node);
 /* Call with each message, before its sender is added to the peers. */

@@ -50,15 +50,8 @@ static void stand_aside(struct node *node, raft_index index)
 {
     if (!node_is_witness(node))
         digest_contradicted(node, index);
-    node->modes.contradicted = true;
-    node->contradicted_until_ms = node_now(node) + node_fault_grace_ms(node);
+    node->evidence.contradicted_until_ms = node_now(node) + node_fault_grace_ms(node);
     node_wake(node);
-}
-
-void lost_run(struct node *node)
-{
-    if (node->now_ms >= node->contradicted_until_ms)
-        node->modes.contradicted = false;
 }
 
 /* Handles a leader whose log contradicts an entry that is committed on this node.  A leader's log

@@ -12,8 +12,6 @@ void lost_load(struct node *node);
 /* Call with each Raft message, before the core gets it.  Returns true if this or an earlier message
  * has shown a loss.  The caller must then drop the message. */
 bool lost_is_evident(struct node *node, const struct raft_msg *msg);
-/* Ends `modes.contradicted` when its time has passed.  Call at least once a second. */
-void lost_run(struct node *node);
 /* Call after each finished log write.  Stops the node if `job` has recorded a loss. */
 void lost_saved(struct node *node, const struct log_job *job);
 /* Call when the Raft core reports that a leader's log conflicts with entries that are committed on

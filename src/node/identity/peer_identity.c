@@ -17,6 +17,7 @@
 #include <node/shared/configs.h>
 #include <node/shared/modes.h>
 #include <node/shared/peers.h>
+#include <node/situation.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine_members.h>
 #include <storage/directory_identity.h>
@@ -27,6 +28,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* Refuses a member of the cluster that this node has left through `holdfast recover`.  The peer
@@ -39,13 +41,14 @@ static void refuse_former(struct node *node, const struct envelope *envelope,
                 "node %s has left the cluster %016" PRIx64 " by holdfast recover and formed the "
                 "cluster %016" PRIx64,
                 own->name, own->recovered_from, own->cluster);
-    if (peers_may_log(node, NULL))
-        log_recurring(
-            LOG_LEVEL_WARN,
-            "refused a member of the old cluster, which this node left with holdfast recover",
-            "from=%016" PRIx64 " raft_addr=%s advice=\"if the old majority is lost for good, "
-            "move that member's data directory aside and start it with --join=%s\"",
-            envelope->from, envelope->raft_addr != NULL ? envelope->raft_addr : "", own->raft_addr);
+    if (!peers_may_log(node, NULL))
+        return;
+    char *advice =
+        situation_advice(SITUATION_CALLER_IS_FORMER, (struct blanks){ .join = own->raft_addr });
+    log_recurring(LOG_LEVEL_WARN, SITUATIONS[SITUATION_CALLER_IS_FORMER].sentence,
+                  "from=%016" PRIx64 " raft_addr=%s advice=\"%s\"", envelope->from,
+                  envelope->raft_addr != NULL ? envelope->raft_addr : "", advice);
+    free(advice);
 }
 
 static void list_members(const struct node *node, char *out, size_t size)
@@ -144,17 +147,13 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope,
                 " with the members %s; the refused node is in %016" PRIx64,
                 own->name, own->cluster, members, envelope->cluster);
     if (configs_bootstrapping(node) && refusals_is_fresh_cluster_id(node, envelope->cluster)) {
-        error_text_append(
-            &refusal->why,
-            ": this cluster started from a backup: the refused node must restore the same "
-            "file too, into an empty data directory (holdfast restore FILE, then its "
-            "flags); a witness needs only an empty data directory");
+        error_text_append(&refusal->why, ": %s", SITUATIONS[SITUATION_CALLER_IS_UNRESTORED].advice);
     } else if (node->leader != 0) { /* Advise joining only if this cluster is known to work. */
         refusal->kind = REFUSED_MAY_JOIN;
-        error_text_append(
-            &refusal->why,
-            ": it can join with an empty data directory and --join=%s instead of --peers",
-            own->raft_addr);
+        char *advice =
+            situation_advice(SITUATION_CALLER_MAY_JOIN, (struct blanks){ .join = own->raft_addr });
+        error_text_append(&refusal->why, ": %s", advice);
+        free(advice);
     } else {
         error_text_append(
             &refusal->why,

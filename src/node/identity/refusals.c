@@ -3,7 +3,6 @@
 #include <node/identity/refusals.h>
 
 #include <base/limits.h>
-#include <base/log.h>
 #include <base/slice.h>
 #include <node/node.h>
 #include <node/shared/configs.h>
@@ -157,16 +156,6 @@ void refusals_of_removal(const struct node *node, enum removal cause, struct ref
         refusal->voters = configs_voters(configs_current(node));
 }
 
-static void dispute(struct node *node, const struct peer *peer, const char *why)
-{
-    if (!node->modes.disputed)
-        log_error("another cluster lists this node with another data directory; this node keeps "
-                  "its data, and serves no clients while that lasts",
-                  "raft_addr=%s why=\"%s\" see=\"holdfast doctor\"", peer->raft_addr, why);
-    node->modes.disputed = true;
-    node_wake(node);
-}
-
 /* Records that `peer` is connected to another process of this member.  Returns true if that has
  * lasted too long for a process that has died without closing its connections. */
 static bool has_living_duplicate(const struct node *node, struct peer *peer)
@@ -203,7 +192,8 @@ enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const stru
         return says_removed ? REFUSAL_PROVES_REMOVAL : REFUSAL_PROVES_REPLACEMENT;
     if (!is_founder)
         return REFUSAL_IGNORED;
-    dispute(node, peer, refusal->why.text);
+    node->evidence.is_listed_elsewhere = true;
+    node_wake(node);
     return REFUSAL_DISPUTES;
 }
 
@@ -219,8 +209,8 @@ static bool is_duplicated(const struct node *node)
 void refusals_run(struct node *node)
 {
     bool is_refused = false;
-    node->modes.duplicated = is_duplicated(node);
-    if (!node->modes.disputed)
+    node->evidence.is_refused_as_duplicate = is_duplicated(node);
+    if (!node->evidence.is_listed_elsewhere)
         return;
     for (struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++) {
         if (!refuses(node, peer))
@@ -232,8 +222,5 @@ void refusals_run(struct node *node)
             peers_greet(node, peer->id);
         }
     }
-    if (is_refused)
-        return;
-    node->modes.disputed = false;
-    log_info("no other cluster lists this node any more; it serves clients again", "");
+    node->evidence.is_listed_elsewhere = is_refused;
 }

@@ -45,11 +45,8 @@ enum refusal_outcome refusals_evaluate(struct node *node, raft_id by,
 enum removal refusals_removal(const struct node *node);
 /* Fills `refusal` for a member that was removed. */
 void refusals_of_removal(const struct node *node, enum removal cause, struct refusal *refusal);
-/* Updates `modes.duplicated`, and ends `modes.disputed` when its cause has gone.  Call at least
- * once a second.
- *
- * This function keeps sending empty messages to the refusing peers, and clears the mode once no
- * refusal has arrived for REFUSAL_VALID_MS. */
+/* Updates the evidence.  Call at least once a second.  A disputed node greets the refusing peers,
+ * until no refusal has arrived for REFUSAL_VALID_MS. */
 void refusals_run(struct node *node);
 
 /* Whether this node has founded an empty cluster alone, and is still that cluster's only member. */

@@ -36,9 +36,6 @@ struct split {
     /* The address at which this node has found a newer cluster.  The string is empty if the node
      * has found none, or has since concluded that it may keep serving. */
     char newer_addr[ADDRESS_MAX + 1];
-    /* True if this node has logged that a newer copy of its cluster is running, and has not yet
-     * logged that the copy is gone. */
-    bool is_logged;
     /* The time at which this node was fenced.  If the node has restarted since then, this is the
      * time of the restart. */
     uint64_t fenced_ms;
@@ -58,7 +55,7 @@ static void note_other(struct node *node, const char *raft_addr, bool is_newer)
 const struct other_cluster *split_other_cluster(const struct node *node)
 {
     const struct split *split = node->split;
-    if (node->modes.fenced)
+    if (node->evidence.has_fence_record)
         return &split->other;
     if (split->other_ms == 0 || node_now(node) >= split->other_ms + REFUSAL_VALID_MS)
         return NULL;
@@ -122,17 +119,16 @@ void split_on_refused(struct node *node, raft_id by, const struct refusal *refus
         return;
     const struct other_cluster *known = split_other_cluster(node);
     if (known == NULL || !known->is_newer)
-        log_error(
-            "a cluster that was recovered or restored from this one runs at a voter's address",
-            "raft_addr=%s see=\"holdfast doctor\"", peer->raft_addr);
-    split->is_logged = true;
+        node->evidence.is_take_over = false;
+    /* Only a take-over counts at a learner's address. */
+    node->evidence.is_take_over |= !configs_is_voter(node, by);
     note_other(node, peer->raft_addr, true);
     /* Anyone can relay a port to a copy elsewhere, but cannot change the address that the copy
      * names as its own. */
     if (strcmp(refusal->raft_addr, peer->raft_addr) != 0)
         return;
     split->newer_last_heard_us = node_now_us(node);
-    if (node->modes.fenced)
+    if (node->evidence.has_fence_record)
         return;
     memcpy(split->newer_addr, peer->raft_addr, sizeof split->newer_addr);
     split_run(node);
@@ -141,7 +137,7 @@ void split_on_refused(struct node *node, raft_id by, const struct refusal *refus
 bool split_has_lasting_leader(const struct node *node)
 {
     const struct split *split = node->split;
-    return node->leader != 0 && !node->modes.fenced && split->serving_since_ms != 0 &&
+    return node->leader != 0 && !node->evidence.has_fence_record && split->serving_since_ms != 0 &&
            node_now(node) >= split->serving_since_ms + node_election_ms(node);
 }
 
@@ -150,26 +146,18 @@ bool split_has_lasting_leader(const struct node *node)
 static void begin_fence(struct node *node)
 {
     struct split *split = node->split;
-    node->modes.fenced = node->modes.abstains = true;
+    node->evidence.has_fence_record = node->evidence.lacks_lasting_leader = true;
     split->fenced_ms = node_now(node);
     note_other(node, split->newer_addr, true);
-    node->host.fenced(node->host.arg, split->newer_addr);
     node_wake(node);
-}
-
-static void report_unfenced(const struct node *node)
-{
-    if (node->host.unfenced != NULL)
-        node->host.unfenced(node->host.arg);
 }
 
 static void end_fence(struct node *node, const char *reason)
 {
-    node->modes.fenced = false;
+    node->evidence.has_fence_record = false;
     node->split->counting_from_ms = node_now(node);
     node->split->serving_since_ms = 0;
     log_writer_save_row(node, SUPERSEDED_ROW, "");
-    report_unfenced(node);
     log_info("this node is no longer fenced", "why=\"%s\"", reason);
 }
 
@@ -219,26 +207,20 @@ static void review_fence(struct node *node)
     if (has_voter_returned(node)) {
         end_fence(node, "a member of its own cluster answers at that address again");
         node->split->newer_addr[0] = '\0';
-        node->modes.abstains = false;
+        node->evidence.lacks_lasting_leader = false;
     } else if (does_majority_serve(node)) {
         /* Our cluster serves with or without this node, so it does no harm to let the node serve
-         * too.  But leave `modes.abstains` set, so that the node does not vote yet.  If our leader
+         * too.  But the node must not vote yet.  If our leader
          * fails, our cluster might stay down, and this node's vote must not revive it alongside the
          * newer cluster.  split_run decides when the node may vote again. */
         end_fence(node, "a majority of the voters serves without it");
     }
 }
 
-/* Runs periodically.  If this node has found a newer cluster, decides whether the node may keep
- * serving, or must set `modes.fenced` and refuse clients.  split.h has the rules. */
 void split_run(struct node *node)
 {
     struct split *split = node->split;
-    if (split->is_logged && split_other_cluster(node) == NULL) {
-        log_info("the other cluster no longer answers", "raft_addr=%s", split->other.raft_addr);
-        split->is_logged = false;
-    }
-    if (node->modes.fenced) {
+    if (node->evidence.has_fence_record) {
         review_fence(node);
         return;
     }
@@ -260,7 +242,7 @@ void split_run(struct node *node)
      * recent leader may have been elected just before our members noticed the copy. */
     bool has_lasted =
         split->serving_since_ms != 0 && had_leader_ms >= split->serving_since_ms + election_ms;
-    node->modes.abstains = !has_lasted;
+    node->evidence.lacks_lasting_leader = !has_lasted;
     if (is_overdue || (node->role == RAFT_LEADER && !has_lasted)) {
         log_writer_save_row(node, SUPERSEDED_ROW, split->newer_addr);
         begin_fence(node);
@@ -275,10 +257,8 @@ void split_start(struct node *node)
     char text[META_TEXT_MAX];
     split->counting_from_ms = node_now(node);
     split->newer_last_heard_us = node_now_us(node);
-    if (node->log->ops->meta_get(node->log, SUPERSEDED_ROW, text) != OK || text[0] == '\0') {
-        report_unfenced(node);
+    if (node->log->ops->meta_get(node->log, SUPERSEDED_ROW, text) != OK || text[0] == '\0')
         return;
-    }
     snprintf(split->newer_addr, sizeof split->newer_addr, "%.*s", ADDRESS_MAX, text);
     begin_fence(node);
 }

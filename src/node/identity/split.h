@@ -33,8 +33,8 @@
 #include <raft/raft.h>
 #include <wire/frame/envelope.h>
 
-/* Call at startup.  Restores `modes.fenced` from disk: a node that has stopped serving because a
- * newer cluster replaced its cluster must not serve again just because it has restarted. */
+/* Call at startup.  Reads the record of a fence from disk: a node that has stopped serving because
+ * a newer cluster replaced its cluster must not serve again just because it has restarted. */
 void split_start(struct node *node);
 /* Stops this node from serving if a restored or recovered cluster has replaced this node's cluster,
  * because the two clusters must not both accept writes.  Lets the node resume if a majority of the
@@ -57,7 +57,7 @@ bool split_has_lasting_leader(const struct node *node);
 /* Two clusters are *related* if one was restored or recovered from the other.  Returns the related
  * cluster with which this node has recently had contact, or NULL if there is none.
  *
- * If this node has stopped serving because of a related cluster (`modes.fenced`), returns that
+ * If this node has stopped serving because of a related cluster, returns that
  * cluster even without recent contact. */
 const struct other_cluster *split_other_cluster(const struct node *node);
 

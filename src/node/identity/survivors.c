@@ -4,7 +4,6 @@
 
 #include <base/blob.h>
 #include <base/limits.h>
-#include <base/log.h>
 #include <node/shared/configs.h>
 #include <node/shared/peers.h>
 #include <raft/raft.h>
@@ -23,7 +22,6 @@ struct survivors {
         struct survivor survivor;
         uint64_t noted_ms;
     } reports[MEMBERS_MAX];
-    bool has_logged_alarm;
 };
 
 /* ---- has another cluster taken over the address of one of this node's voters? */
@@ -100,18 +98,6 @@ static bool is_this_node(const struct node *node, const struct survivor *survivo
     return strcmp(survivor->raft_addr, node->config.identity.raft_addr) == 0;
 }
 
-static void log_alarm(const struct node *node, const struct survivor *survivor)
-{
-    if (is_this_node(node, survivor))
-        log_error("another cluster serves at a voter's address, without this node's data; keep "
-                  "this node's data directory",
-                  "raft_addr=%s see=\"holdfast doctor\"", survivor->new_cluster_addr);
-    else
-        log_error("a member of an earlier cluster counts this node's address as a voter; this "
-                  "cluster may lack the earlier one's data",
-                  "raft_addr=%s see=\"holdfast doctor\"", survivor->raft_addr);
-}
-
 /* Records a report about a survivor.  The survivor may be this node or another.
  *
  * Keeps only the latest report for each survivor, and ignores survivors beyond MEMBERS_MAX. */
@@ -128,10 +114,6 @@ void node_note_survivor(struct node *node, const struct survivor *survivor)
     if (i == all->n)
         all->n++;
     all->reports[i] = (struct survivor_report){ *survivor, node_now(node) };
-    if (survivor->new_cluster_has_leader && !all->has_logged_alarm) {
-        all->has_logged_alarm = true;
-        log_alarm(node, survivor);
-    }
 }
 
 static bool has_heard_member_at(const struct node *node, const char *raft_addr, uint64_t after_ms)
@@ -169,18 +151,16 @@ void survivors_run(struct node *node)
             all->n--;
             all->reports[i] = all->reports[all->n];
         }
-    if (all->has_logged_alarm && !survivors_alarm_is_due(node)) {
-        all->has_logged_alarm = false;
-        log_info("the second cluster is no longer in contact with this node", "");
-    }
 }
 
-bool survivors_alarm_is_due(const struct node *node)
+const char *survivors_other_side(const struct node *node, bool as_survivor)
 {
-    for (uint32_t i = 0; node->survivors != NULL && i < node->survivors->n; i++)
-        if (node->survivors->reports[i].survivor.new_cluster_has_leader)
-            return true;
-    return false;
+    for (uint32_t i = 0; node->survivors != NULL && i < node->survivors->n; i++) {
+        const struct survivor *survivor = &node->survivors->reports[i].survivor;
+        if (survivor->new_cluster_has_leader && is_this_node(node, survivor) == as_survivor)
+            return as_survivor ? survivor->new_cluster_addr : survivor->raft_addr;
+    }
+    return NULL;
 }
 
 uint32_t survivors_list(const struct node *node, struct survivor *out)

@@ -22,11 +22,11 @@
 #include <node/node.h>
 #include <node/shared/node_private.h>
 
-/* Call regularly.  Forgets each report once it has expired, or once the other cluster is gone.
- * Also logs when the alarm `split` ends. */
+/* Call regularly.  Forgets each report once it has expired, or once the other cluster is gone. */
 void survivors_run(struct node *node);
-/* Returns true if this node should raise the alarm `split`. */
-bool survivors_alarm_is_due(const struct node *node);
+/* If the new cluster has a leader, and this node is a survivor (`as_survivor`) or a member of the
+ * new cluster, returns an address on the other side.  Otherwise returns NULL. */
+const char *survivors_other_side(const struct node *node, bool as_survivor);
 /* Lists the known survivors.  `out` must have MEMBERS_MAX elements.  Returns the number of
  * survivors. */
 uint32_t survivors_list(const struct node *node, struct survivor *out);

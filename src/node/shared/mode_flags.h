@@ -54,28 +54,13 @@ struct mode_flags {
      * copies this flag from the Raft core. */
     bool bypassed;
 
-    /* True if this node has been in contact with a newer cluster that was recovered or restored
-     * from the data of this node's cluster.  The node then stays out of elections, so that it does
-     * not revive its own, outdated cluster.  Set by identity/split.c. */
-    bool abstains;
-    /* A stronger form of `abstains`: this node has concluded that the newer cluster has replaced
-     * its own.  Besides staying out of elections, the node serves no clients, and sends its peers
-     * only status reports.  Set by identity/split.c. */
-    bool fenced;
-    /* True if this node has founded a single-node cluster, but another cluster lists this node as
-     * its member.  For example, the node has lost its disk, restarted with its old flags, and so
-     * founded a second cluster.  The node serves no clients while this flag is set.  Set by
-     * identity/refusals.c. */
-    bool disputed;
-    /* This node would found an empty cluster, but first waits for calls from an earlier one.  Its
-     * election timer does not run.  Set by identity/founding.c. */
-    bool listening;
-    /* Some voter refuses this process, because it is connected to another process of this member.
-     * Set by identity/refusals.c. */
-    bool duplicated;
-    /* A leader with a majority has recently shown that it has another history than this node.  Set
-     * by identity/lost_writes.c. */
-    bool contradicted;
+    /* identity/verdict.c sets the rest, from the node's situations (situation_table.c). */
+    bool abstains;     /* The node stays out of elections. */
+    bool fenced;       /* It serves no clients, and sends its peers only status reports. */
+    bool disputed;     /* It serves no clients. */
+    bool listening;    /* Its election timer does not run, and all reads wait for a leader. */
+    bool duplicated;   /* It hands over the leadership. */
+    bool contradicted; /* It neither votes nor leads. */
 };
 
 #endif

@@ -25,6 +25,7 @@
 #include <node/op.h>
 #include <node/op_list.h>
 #include <node/shared/mode_flags.h>
+#include <node/situation.h>
 #include <peer/peer.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
@@ -53,6 +54,8 @@ struct node {
     struct network *network;
     struct statemachine *sm;
     struct raft *raft;
+    struct identity_evidence evidence; /* The part that the detectors store (identity/verdict.c). */
+    situation_set situations;          /* Those that `modes` follow from. */
     struct mode_flags modes;
 
     /* True if the applied state has authentication enabled.  Other threads may read this copy of
@@ -101,8 +104,7 @@ struct node {
 
     raft_index leader_commit; /* The commit index that the leader has last reported. */
     bool has_lost_writes;     /* The leader knows of more than this node has (lost_writes.h). */
-    uint64_t contradicted_until_ms; /* When `modes.contradicted` ends. */
-    uint64_t listen_until_ms;       /* When `modes.listening` ends. */
+    uint64_t listen_until_ms; /* When `evidence.awaits_calls` ends. */
     /* When the leader last reported its commit index, or 0 if it never has. */
     uint64_t leader_contact_ms;
     uint64_t leader_lost_ms; /* The time at which `leader` last became 0, or 0 if it never did. */

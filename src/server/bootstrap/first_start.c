@@ -18,6 +18,7 @@
 #include <base/os/random.h>
 #include <base/panic.h>
 #include <base/slice.h>
+#include <node/situation.h>
 #include <raft/raft.h>
 #include <server/bootstrap/join.h>
 #include <server/bootstrap/rejoin.h>
@@ -185,11 +186,7 @@ static bool refuse_other_kind(const struct process *process, const char *path,
                               struct error_text *why)
 {
     bool was_witness = process->config.identity.witness;
-    char *command = server_rejoin_command(process, NULL, process->options.id);
-    log_error(
-        "to replace this member by one of the other kind while the others have a leader, run this",
-        "command=\"%s\"", command);
-    free(command);
+    server_advise(process, SITUATION_OTHER_KIND, NULL);
     return reject(why,
                   "the data directory %.200s belongs to a %s, and a member never changes its kind: "
                   "start it %s --witness, or replace it",

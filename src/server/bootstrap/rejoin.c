@@ -15,7 +15,9 @@
 #include <base/log.h>
 #include <base/panic.h>
 #include <node/node.h>
+#include <node/situation.h>
 #include <server/bootstrap/join.h>
+#include <server/bootstrap/rejoin_advice.h>
 #include <server/directory/damage.h>
 #include <server/directory/directory_advice.h>
 #include <server/directory/mount_check.h>
@@ -142,15 +144,13 @@ static int stay_out(const struct process *process, enum removal cause)
     waiting_begin();
     struct stand_in *stand_in =
         stand_in_start(&process->options, process->client_tls, PHASE_REMOVED);
-    char *command = server_aside_command(process->path);
-    if (cause == REMOVAL_UNTIL_RESTART)
+    if (cause == REMOVAL_UNTIL_RESTART) {
         log_info("waiting to be stopped; at its next start this node joins as a new member", "");
-    else
-        log_warn(
-            "waiting to be stopped; this node was removed on request, and stays out; to bring it "
-            "back, restart it on a new volume, or after running this",
-            "cause=%s command=\"%s\"", removal_name(cause), command);
-    free(command);
+    } else {
+        log_warn("waiting to be stopped; this node was removed on request, and stays out",
+                 "cause=%s", removal_name(cause));
+        server_advise(process, SITUATION_STAYS_OUT, NULL);
+    }
     do {
         systemd_ready();
     } while (!waiting_sleep_or_stop());

@@ -1,4 +1,4 @@
-/* rejoin_advice.c - logs shell commands with which an operator can bring this node into a cluster.
+/* rejoin_advice.c - spells the commands of the table of situations for this node.
  *
  * A typical command moves the old data directory aside, and repeats the node's own flags with new
  * flags for joining:
@@ -137,79 +137,80 @@ static char *start_command(const struct process *process, char *before, struct c
     return text;
 }
 
-char *server_rejoin_command(const struct process *process, const char *join, const char *replace)
+/* Returns the command that treats the data, or NULL. */
+static char *data_command(const struct process *process, const struct advised_command *command,
+                          bool is_founder)
+{
+    char recover[64];
+    switch (command->data) {
+    case DATA_KEEP:
+        return NULL;
+    case DATA_RECOVER:
+        return server_tool_command("recover", process->path);
+    case DATA_RESUME:
+        return server_tool_command("resume", process->path);
+    case DATA_UNRESTORE:
+        /* A restored directory still records the planned cluster. */
+        snprintf(recover, sizeof recover, "recover --yes --from-cluster=%016" PRIx64,
+                 process->config.identity.cluster);
+        if (is_founder)
+            return server_tool_command(recover, process->path);
+        break;
+    case DATA_ASIDE:
+        break;
+    }
+    return server_aside_command(process->path);
+}
+
+char *server_spell_command(const struct process *process, const struct advised_command *command,
+                           const char *join)
 {
     char others[PEER_LIST_MAX];
-    if (join == NULL) {
+    if (join == NULL && command->start != START_NOT) {
         list_others(process, others);
         join = others[0] != '\0' ? others : "ADDRESS";
     }
-    return start_command(process, server_aside_command(process->path),
-                         (struct cluster_entry){ "join", join, replace });
+    bool is_founder =
+        command->start == START_AT_FOUNDER && strcmp(join, process->options.raft_addr) == 0;
+    char *before = data_command(process, command, is_founder);
+    if (command->start == START_NOT)
+        return before;
+    const char *replace = command->start == START_REPLACE ? process->options.id : NULL;
+    return start_command(process, before,
+                         (struct cluster_entry){ is_founder ? "peers" : "join", join, replace });
 }
 
-static void log_and_free_command(const char *sentence, char *command)
+/* In Kubernetes, the node needs a new, empty volume.  It does not discard its data by itself,
+ * because that data may be the only good copy. */
+static void advise_new_volume(const struct process *process)
 {
-    log_error(sentence, "command=\"%s\"", command);
+    if (!process->options.rejoin || process->options.discover.kind == DISCOVER_NONE)
+        return;
+    char *command =
+        situation_advice(SITUATION_IN_KUBERNETES, (struct blanks){ .node = process->options.id });
+    log_error(SITUATIONS[SITUATION_IN_KUBERNETES].sentence, "in_kubernetes=\"%s\"", command);
     free(command);
+}
+
+void server_advise(const struct process *process, enum situation situation, const char *join)
+{
+    const struct situation_row *row = &SITUATIONS[situation];
+    if (situation == SITUATION_REFUSED || situation == SITUATION_FENCED)
+        advise_new_volume(process);
+    for (size_t i = 0; i < ADVISED_COMMANDS_MAX && row->commands[i].label != NULL; i++) {
+        char *command = server_spell_command(process, &row->commands[i], join);
+        log_write(row->level, row->commands[i].label, "command=\"%s\"", command);
+        free(command);
+    }
 }
 
 void server_advise_on_damage(const struct process *process)
 {
     char others[PEER_LIST_MAX];
+    bool is_witness = process->options.witness;
     server_stored_peers(process->path, others);
-    if (process->options.witness) {
-        log_and_free_command("run this to replace the witness",
-                             server_rejoin_command(process, NULL, process->options.id));
-        return;
-    }
-    if (others[0] != '\0')
-        log_and_free_command(
-            "if the other members have a leader, run this to fetch the data from them",
-            server_rejoin_command(process, others, process->options.id));
-    log_and_free_command(
-        others[0] != '\0'
-            ? "if the majority is lost for good, run this to see what can be saved here"
-            : "this node has the only copy of the data; run this to see what can be saved",
-        server_tool_command("recover", process->path));
-}
-
-void server_advise_joining(const struct process *process)
-{
-    char others[PEER_LIST_MAX];
-    if (process->options.peers.n == 0 || process->must_discover)
-        /* There is no cluster to fetch data from.  Either the node has no peers, or it started with
-         * --discover.  The discovery has finished by now, and would have joined an existing
-         * cluster, had it found one. */
-        return;
-    list_others(process, others);
-    log_and_free_command(
-        "if this node was a member, and the others have a leader, run this to fetch the "
-        "data from them",
-        start_command(process, NULL,
-                      (struct cluster_entry){ "join", others, process->options.id }));
-}
-
-void server_advise_on_first_start(const struct process *process, const char *first, bool restored)
-{
-    char recover[64], *preparation = NULL;
-    bool is_first = strcmp(first, process->options.raft_addr) == 0;
-    snprintf(recover, sizeof recover, "recover --yes --from-cluster=%016" PRIx64,
-             process->config.identity.cluster);
-    /* The advice is to give up the planned cluster, whose members are not all running, and to form
-     * a new one.  A data directory that was restored from a backup still records the planned
-     * cluster, so it needs preparation.  On the node `first`, `recover` converts the data to a
-     * cluster of one.  On every other node, the directory is moved aside. */
-    if (restored)
-        preparation = is_first ? server_tool_command(recover, process->path)
-                               : server_aside_command(process->path);
-    /* The node with the address `first` starts a cluster alone, and every other node joins it. */
-    const struct cluster_entry entry = { is_first ? "peers" : "join", first, NULL };
-    char *command = start_command(process, preparation, entry);
-    log_info("if the missing members have never run and cannot start now, stop the running nodes, "
-             "and run on each the command that it logged last; only one may begin without --join",
-             "command=\"%s\" later_members=\"--join=%s\"", command, first);
-    free(command);
+    server_advise(process, situation_of_damage(is_witness, others[0] != '\0'),
+                  is_witness ? NULL : others);
 }
 
 void server_warn_if_alone(const struct process *process)
@@ -224,59 +225,6 @@ void server_warn_if_alone(const struct process *process)
             other = asked->at[i - 1];
     bool began_alone = !server_has_joined(identity) && identity->recovered_at == 0 &&
                        strchr(identity->members, ',') == NULL;
-    if (other == NULL || !began_alone || node_members(process->node, members) > 1)
-        return;
-    char *command = server_rejoin_command(process, other, NULL);
-    log_warn(
-        "this node ignores --join and --peers: it is the only member of its own cluster; to add "
-        "the others to it, start them with --join instead of --peers; to join them and set "
-        "its data aside, stop it and run this",
-        "others=\"--join=%s\" command=\"%s\"", identity->raft_addr, command);
-    free(command);
-}
-
-/* If the node seems to run in Kubernetes, logs how to give the node a new, empty volume.  Call this
- * when the node cannot continue with its data directory.  The node does not discard its data by
- * itself, because that data may be the only good copy. */
-static void advise_new_volume(const struct process *process)
-{
-    bool is_probably_in_kubernetes =
-        process->options.rejoin && process->options.discover.kind != DISCOVER_NONE;
-    if (is_probably_in_kubernetes)
-        log_error("to rejoin the cluster, restart this node on a new volume, and keep the old one",
-                  "in_kubernetes=\"kubectl patch pv $(kubectl get pvc/data-%s -o "
-                  "jsonpath={.spec.volumeName}) -p 'spec: {persistentVolumeReclaimPolicy: Retain}' "
-                  "&& kubectl delete pvc/data-%s pod/%s\"",
-                  process->options.id, process->options.id, process->options.id);
-}
-
-void server_refused(const struct process *process, const struct refusal *refusal)
-{
-    const char *by =
-        process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
-    /* Do not suggest --replace, which would remove the other process from the cluster. */
-    if (refusal->kind == REFUSED_DUPLICATE)
-        panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", refusal->why.text);
-    advise_new_volume(process);
-    log_and_free_command(process->options.witness
-                             ? "unless the witness runs elsewhere, run this to replace it"
-                             : "unless this member runs elsewhere, run this to rejoin the cluster",
-                         server_rejoin_command(process, by, process->options.id));
-    panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", refusal->why.text);
-}
-
-void server_advise_on_fence(const struct process *process, const char *raft_addr)
-{
-    log_error("this node is fenced: it keeps its data, but neither votes nor serves clients, "
-              "because it had no lasting leader and found a cluster that was recovered or restored "
-              "from its own",
-              "raft_addr=%s", raft_addr);
-    advise_new_volume(process);
-    log_and_free_command(
-        "to set this node's data aside and join the newer cluster, stop it and run this",
-        server_rejoin_command(process, raft_addr, NULL));
-    log_and_free_command(
-        "to continue with the old cluster instead, stop all nodes of the newer one, move their "
-        "data aside, stop this node, run this, and start this node again",
-        server_tool_command("resume", process->path));
+    if (other != NULL && began_alone && node_members(process->node, members) <= 1)
+        server_advise(process, SITUATION_ALONE, other);
 }

@@ -16,8 +16,10 @@
 #include <base/limits.h>
 #include <base/overload.h>
 #include <node/node.h>
+#include <node/situation.h>
 #include <peer/refusal.h>
 #include <server/stand_in.h>
+#include <statemachine/statemachine.h>
 #include <tools/doctor/cluster/doctor_bundle.h>
 #include <tools/doctor/cluster/doctor_clients.h>
 #include <tools/doctor/cluster/doctor_diagnose.h>
@@ -167,6 +169,32 @@ static void read_protections(const cJSON *status, struct observed_node *out)
     out->cluster_time_ms = tree_number(status, "cluster_time_ms", 0);
 }
 
+/* A node of release 0.3.0 names no situations, but shows the evidence for the main ones. */
+static void read_situations(const cJSON *status, struct observed_node *out)
+{
+    const cJSON *item, *named = tree_get(status, "situations");
+    struct observed_names obstacles = read_names(tree_get(status, "not_ready"));
+    struct identity_evidence evidence = {
+        .has_met_newer = tree_get(status, "newer_cluster_at") != NULL,
+        .has_met_older = tree_get(status, "other_cluster_at") != NULL,
+        .has_fence_record = observed_has(&obstacles, "fenced"),
+        .is_listed_elsewhere = observed_has(&obstacles, "disputed"),
+    };
+    if (observed_has(&out->alarms, "state_differs"))
+        evidence.divergence = DIVERGENCE_CONFIRMED;
+    else if (observed_has(&out->alarms, "state_undecided"))
+        evidence.divergence = DIVERGENCE_UNDECIDED;
+    out->situations = named == NULL ? situations_of(&evidence) : 0;
+    cJSON_ArrayForEach(item, named)
+    {
+        for (enum situation s = 0; s < NAMED_SITUATIONS; s++)
+            if (strcmp(tree_text_or_empty(item, "name"), SITUATIONS[s].name) == 0)
+                out->situations |= 1U << s;
+    }
+    tree_copy_text(status, evidence.has_met_newer ? "newer_cluster_at" : "other_cluster_at",
+                   out->other_cluster_at, sizeof out->other_cluster_at);
+}
+
 bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_t after_ms,
                         struct observed_node *out)
 {
@@ -181,15 +209,12 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
      * own origin. */
     if (!lineage_parse(lineage, &out->lineage))
         out->lineage = (struct lineage){ .origin = strtoull(out->cluster, NULL, 16) };
-    tree_copy_text(json, "newer_cluster_at", out->newer_cluster_at, sizeof out->newer_cluster_at);
-    tree_copy_text(json, "other_cluster_at", out->other_cluster_at, sizeof out->other_cluster_at);
-    struct observed_names obstacles = read_names(tree_get(json, "not_ready"));
-    out->is_fenced = observed_has(&obstacles, "fenced");
     tree_copy_text(json, "state", out->state, sizeof out->state);
     tree_copy_text(json, "leader", out->leader, sizeof out->leader);
     tree_copy_text(json, "digest", out->digest, sizeof out->digest);
     tree_copy_text(json, "version", out->version, sizeof out->version);
     out->alarms = read_names(tree_get(json, "alarms"));
+    read_situations(json, out);
     read_unreachable(tree_get(json, "unreachable"), out);
     read_limits(tree_get(json, "limits_reached"), out->turned_away);
     read_protections(json, out);

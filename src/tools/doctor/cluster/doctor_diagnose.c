@@ -13,6 +13,7 @@
 #include <base/limits.h>
 #include <base/os/address.h>
 #include <holdfast/client.h>
+#include <node/situation.h>
 #include <raft/raft.h>
 #include <server/stand_in.h>
 #include <tools/doctor/cluster/doctor_identity.h>
@@ -273,44 +274,41 @@ static bool has_other_backup(const struct observed_cluster *cluster,
     return applied > 0 && node->applied > 0 && applied != node->applied;
 }
 
-/* Writes to `out` the advice for the unreachable member `gone`.  The advice depends on whether
- * `cluster` has formed yet, and on whether a node of a different cluster now runs at the address of
- * `gone`, or has its id. */
+/* `cluster` has not formed, because `node` runs in a founder's place, but in another cluster. */
+static void advise_foreign_founder(const struct observed_cluster *cluster,
+                                   const struct observed_node *node, char *out, size_t size)
+{
+    enum situation situation = SITUATION_OTHER_PEERS;
+    if (node->witness) {
+        situation = SITUATION_FOREIGN_WITNESS;
+    } else if (is_unrestored_twin(cluster, node->cluster) ||
+               (!node->bootstrapping && lineage_supersedes(lineage_of(cluster), node->lineage))) {
+        situation = SITUATION_UNRESTORED_FOUNDER;
+    } else if (has_other_backup(cluster, node)) {
+        situation = SITUATION_OTHER_BACKUP;
+        snprintf(out, size,
+                 "its backup ends at entry %" PRIu64 ", and that of %s at entry %" PRIu64 "; ",
+                 node->applied, node_label(first_node(cluster)), first_node(cluster)->applied);
+    }
+    situation_append_advice(out, size, situation, (struct blanks){ 0 });
+}
+
+/* Writes to the empty `out` the advice for the unreachable member `gone`.  The advice depends on
+ * whether `cluster` has formed yet, and on whether a node of a different cluster now runs at the
+ * address of `gone`, or has its id. */
 static void advise_recovery(const struct observed_cluster *cluster,
                             const struct observed_member *gone, char *out, size_t size)
 {
     const struct observed_node *replacement = find_replacement(cluster, gone);
-    if (is_bootstrapping(cluster) && replacement != NULL && replacement->witness)
-        snprintf(out, size,
-                 "stop it, move its data directory away, and start it again with the same --peers "
-                 "as the others");
-    else if (is_bootstrapping(cluster) && replacement != NULL &&
-             (is_unrestored_twin(cluster, replacement->cluster) ||
-              (!replacement->bootstrapping &&
-               lineage_supersedes(lineage_of(cluster), replacement->lineage))))
-        snprintf(out, size,
-                 "stop it, move its data directory away, and restore the same backup there too: "
-                 "holdfast restore FILE, then its flags");
-    else if (replacement != NULL && has_other_backup(cluster, replacement))
-        snprintf(out, size,
-                 "its backup ends at entry %" PRIu64 ", and that of %s at entry %" PRIu64
-                 "; decide which one you want, stop the nodes that have the other, move their data "
-                 "directories away, and restore the same file and --at there",
-                 replacement->applied, node_label(first_node(cluster)),
-                 first_node(cluster)->applied);
-    else if (is_bootstrapping(cluster) && replacement != NULL)
-        snprintf(out, size,
-                 "compare their --peers: all need the same set of raft addresses, and after a "
-                 "restore the same file and --at; if it has data of another cluster, move its data "
-                 "directory away first");
+    const struct blanks blanks = { .node = doctor_member_argument(cluster, gone),
+                                   .join = join_address(cluster, gone),
+                                   .flags = doctor_is_witness(gone) ? "--witness " : "" };
+    if (is_bootstrapping(cluster) && replacement != NULL)
+        advise_foreign_founder(cluster, replacement, out, size);
     else if (is_bootstrapping(cluster))
         snprintf(out, size, "start it");
     else if (replacement != NULL && lineage_supersedes(replacement->lineage, lineage_of(cluster)))
-        snprintf(out, size,
-                 "to finish that restore, stop all members of this cluster, and restore the same "
-                 "backup on each; to keep this cluster, start that node with its old --data-dir, "
-                 "or with an empty one and --join=%s --replace=%s",
-                 join_address(cluster, gone), doctor_member_argument(cluster, gone));
+        situation_append_advice(out, size, SITUATION_RESTORED_MEMBER, blanks);
     else if (is_pod(gone) && !cluster->from_leader)
         snprintf(out, size,
                  "see why with `kubectl describe pod %.64s`; if there is no such pod, raise the "
@@ -324,12 +322,11 @@ static void advise_recovery(const struct observed_cluster *cluster,
     else if (!cluster->from_leader) /* Replacing a member needs a leader, so do not suggest it. */
         snprintf(out, size, "start it again with its own flags%s",
                  replacement ? " and its old --data-dir" : "");
-    else
-        snprintf(out, size,
-                 "start it again with its own %s; if its data is lost for good, start it with an "
-                 "empty --data-dir and %s--join=%s --replace=%s instead of --peers",
-                 replacement ? "--data-dir" : "flags", doctor_is_witness(gone) ? "--witness " : "",
-                 join_address(cluster, gone), doctor_member_argument(cluster, gone));
+    else {
+        snprintf(out, size, "start it again with its own %s; ",
+                 replacement ? "--data-dir" : "flags");
+        situation_append_advice(out, size, SITUATION_SILENT_MEMBER, blanks);
+    }
 }
 
 static void advise_link(const struct observed_link *link, char *out, size_t size)
@@ -440,7 +437,7 @@ static void check_member(struct report *report, const struct observed_cluster *c
     const struct observed_node *unready = unready_process_of(cluster, member);
     bool reachable = is_reachable(cluster, member);
     const char *name = member_label(member);
-    char advice[2 * ADDRESS_MAX + 300];
+    char advice[2 * ADDRESS_MAX + 300] = "";
     const char *at = member->http_addr[0] != '\0' ? member->http_addr : member->raft_addr;
     if (node != NULL && doctor_node_differs_from_leader(cluster, node)) {
         doctor_report_divergence(report, node);
@@ -504,7 +501,7 @@ static const struct observed_node *successor_of(const struct observed_cluster *c
 
 static void check_non_members(struct report *report, const struct observed_cluster *cluster)
 {
-    char advice[ADDRESS_MAX + 100];
+    const char *advice = ADVICE(SITUATION_FORMER_MEMBER, .join = join_address(cluster, NULL));
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         const struct observed_node *node = &cluster->nodes[i];
         bool member = false;
@@ -513,9 +510,6 @@ static void check_non_members(struct report *report, const struct observed_clust
         if (member || cluster->n_members == 0 ||
             (node->responds && !doctor_in_cluster(cluster, node)))
             continue;
-        snprintf(advice, sizeof advice,
-                 "stop it; to add it again, move its data directory aside and use --join=%s",
-                 join_address(cluster, NULL));
         if (node->responds)
             warning(report, node_label(node), advice, "is no longer a member of its cluster");
         else if (fails_tls(node)) /* It may be a proxy, or another name of a member. */
@@ -533,7 +527,6 @@ static void report_foreign_node(struct report *report, const struct observed_clu
 {
     const struct observed_node *successor = successor_of(cluster, node);
     const char *join = join_address(cluster, NULL);
-    char advice[ADDRESS_MAX + 200];
     if (doctor_check_split(report, cluster, node, successor))
         return;
     for (uint32_t i = 0; i < cluster->n_members; i++) {
@@ -542,17 +535,14 @@ static void report_foreign_node(struct report *report, const struct observed_clu
         if (successor == NULL && is_in_place_of(cluster, node, &cluster->members[i]))
             return; /* check_member has already reported this node. */
     }
-    snprintf(advice, sizeof advice,
-             "%s, stop it, move its data directory away, and start it with its flags, but with "
-             "--join=%s instead of --peers",
-             successor == NULL ? "to add it to this cluster" : "if its majority is lost", join);
     if (successor != NULL)
-        problem(report, node_label(node), advice,
+        problem(report, node_label(node), ADVICE(SITUATION_LEFT_BEHIND, .join = join),
                 "still belongs to the old cluster %s, which %s left by a recovery or restore",
                 node->cluster, node_label(successor));
     else
-        problem(report, node_label(node), advice, "is in cluster %s, but %s is in %s",
-                node->cluster, node_label(first), first->cluster);
+        problem(report, node_label(node), ADVICE(SITUATION_FOREIGN_NODE, .join = join),
+                "is in cluster %s, but %s is in %s", node->cluster, node_label(first),
+                first->cluster);
 }
 
 static void check_cluster_ids(struct report *report, const struct observed_cluster *cluster)
@@ -568,12 +558,7 @@ static void check_cluster_ids(struct report *report, const struct observed_clust
 /* Reports a new cluster that is still waiting for some of its initial members. */
 static void report_bootstrap(struct report *report, const struct observed_cluster *cluster)
 {
-    char advice[3 * ADDRESS_MAX + 500] = "check that all members can reach each other";
-    /* If some members cannot start, doctor advises the operator to form the cluster with one node,
-     * and to let the others join it.  `seed_addr` is that node's Raft address: the first in strcmp
-     * order among the reachable members that store data.  The nodes print the same advice in their
-     * logs, and choose by the same rule, so that the advice agrees. */
-    const char *seed_addr = NULL;
+    const char *founder = NULL;
     bool restored = false, missing = false, refused = false;
     for (uint32_t i = 0; i < cluster->n_members; i++) {
         const struct observed_member *member = &cluster->members[i];
@@ -582,25 +567,17 @@ static void report_bootstrap(struct report *report, const struct observed_cluste
         restored |= node != NULL && node->applied > 0;
         if (!is_reachable(cluster, member))
             missing = true;
-        else if (!doctor_is_witness(member) &&
-                 (seed_addr == NULL || strcmp(member->raft_addr, seed_addr) < 0))
-            seed_addr = member->raft_addr;
+        else
+            founder =
+                situation_choose_founder(founder, member->raft_addr, doctor_is_witness(member));
     }
-    char recover[96];
-    snprintf(recover, sizeof recover,
-             "run `holdfast recover --from-cluster=%s` with its flags and ", cluster->id);
-    if (refused)
-        strcpy(advice,
-               "some run in another cluster; if it has a leader, each waiting node's log has "
-               "the command to join it");
-    else if (missing && seed_addr != NULL)
-        snprintf(advice, sizeof advice,
-                 "start the missing members; if they have never run and cannot start now, stop the "
-                 "nodes; on %s %sstart with `--peers=%s`; on the others, now or later, %sstart "
-                 "with `--join=%s` instead of --peers; each node's log has its whole command",
-                 seed_addr, restored ? recover : "", seed_addr,
-                 restored ? "move the data directory aside and " : "", seed_addr);
-    problem(report, "leader", advice,
+    enum situation situation =
+        restored ? SITUATION_RESTORED_FOUNDERS_MISSING : SITUATION_FOUNDERS_MISSING;
+    problem(report, "leader",
+            refused || (missing && founder != NULL)
+                ? ADVICE(refused ? SITUATION_STARTED_LATE : situation, .join = founder,
+                         .cluster = cluster->id)
+                : "check that all members can reach each other",
             "no leader yet: a new cluster forms once all of its initial members have started");
 }
 

@@ -3,7 +3,7 @@
  * ambiguous name. */
 #include <tools/doctor/cluster/doctor_names.h>
 
-#include <base/limits.h>
+#include <node/situation.h>
 
 #include <stdio.h>
 #include <string.h>
@@ -35,13 +35,9 @@ static bool is_part_of_replacement(const struct observed_member *member)
 static void report_shared_name(struct report *report, const struct observed_member *first,
                                const struct observed_member *second)
 {
-    char advice[2 * ADDRESS_MAX + 300];
-    snprintf(advice, sizeof advice,
-             "to rename the member at %.*s while all others are healthy, stop it, move its data "
-             "directory aside, and start it with a new --id and `--join=%.*s --replace=%.16s` "
-             "instead of --peers",
-             ADDRESS_MAX, second->raft_addr, ADDRESS_MAX, first->raft_addr, second->id);
-    warning(report, second->name, advice,
+    warning(report, second->name,
+            ADVICE(SITUATION_SHARED_NAME, .address = second->raft_addr, .join = first->raft_addr,
+                   .node = second->id),
             "the members at %s and %s share this name, so commands need their ids",
             first->raft_addr, second->raft_addr);
 }

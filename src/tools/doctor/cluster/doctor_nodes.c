@@ -4,6 +4,7 @@
 
 #include <base/encoding/text.h>
 #include <base/overload.h>
+#include <node/situation.h>
 #include <tools/doctor/cluster/doctor_identity.h>
 #include <tools/doctor/cluster/doctor_space.h>
 #include <tools/doctor/cluster/doctor_split.h>
@@ -38,8 +39,7 @@ static void format_measurement(const struct observed_node *node, const char *ala
                  ahead_s < 0 ? "behind" : "ahead of");
 }
 
-static void check_alarms(struct report *report, const struct observed_cluster *cluster,
-                         const struct observed_node *node)
+static void check_alarms(struct report *report, const struct observed_node *node)
 {
     static const struct {
         const char *alarm, *what, *advice;
@@ -64,12 +64,6 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
           "has a new one",
           "keep the other members running, and check its disk; if all members are damaged, "
           "run holdfast recover on one, or restore a backup" },
-        { "state_differs", "its data differs from the majority's: it serves no clients",
-          "stop it, move its data directory aside, and start it with --join and --replace; keep "
-          "that directory: if the others were rolled back, only it has the latest writes" },
-        { "state_undecided", "the members hold different data and none has a majority",
-          "start all members, so that a majority can decide; if all are running, run holdfast "
-          "recover on the one whose data is right, which gives up the others' data" },
         { "unknown_entry", "its program does not know an entry of the leader: it serves no clients",
           "keep its data, and install the version that the leader runs" },
         { "auth_open",
@@ -87,12 +81,10 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
          * better advice. */
         if (strcmp(alarm, "no_space") == 0 && observed_has(&node->alarms, "quota"))
             continue;
-        if (strcmp(alarm, "split") == 0)
-            continue; /* doctor_check_split_alarms reports this alarm. */
+        if (strcmp(alarm, "split") == 0 || situations_raise(node->situations, alarm))
+            continue; /* doctor_split.c reports the situations. */
         if (strcmp(alarm, "auth_open") == 0 && node->auth.is_optional)
             continue; /* check_optional reports that authentication is optional. */
-        if (strcmp(alarm, "state_undecided") == 0 && doctor_node_differs_from_leader(cluster, node))
-            continue; /* doctor_report_divergence reports this case with specific advice. */
         for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
             if (strcmp(alarm, known[i].alarm) == 0) {
                 what = known[i].what;
@@ -297,7 +289,8 @@ void doctor_check_nodes(struct report *report, const struct observed_cluster *cl
         const struct observed_node *node = &cluster->nodes[i];
         if (!node->responds)
             continue;
-        check_alarms(report, cluster, node);
+        doctor_check_situations(report, cluster, node);
+        check_alarms(report, node);
         check_events(report, node);
         doctor_check_space(report, cluster, node);
         check_limits(report, node);

@@ -9,17 +9,31 @@
 
 #include <base/encoding/text.h>
 #include <base/limits.h>
+#include <base/log.h>
 #include <holdfast/client.h>
+#include <node/situation.h>
 
 #include <stdio.h>
 #include <string.h>
+
+/* Returns a node in `situation`, or NULL.  Unless `id` is NULL, the node must be in that cluster.
+ */
+static const struct observed_node *find_in(const struct observed_cluster *all, const char *id,
+                                           enum situation situation)
+{
+    for (const struct observed_node *node = all->nodes; node < all->nodes + all->n_nodes; node++)
+        if (situations_have(node->situations, situation) &&
+            (id == NULL || strcmp(node->cluster, id) == 0))
+            return node;
+    return NULL;
+}
 
 static const struct observed_node *find_serving(const struct observed_cluster *all, const char *id)
 {
     for (uint32_t i = 0; i < all->n_nodes; i++) {
         const struct observed_node *node = &all->nodes[i];
-        if (node->responds && node->leader[0] != '\0' && !node->is_fenced &&
-            strcmp(node->cluster, id) == 0)
+        if (node->responds && node->leader[0] != '\0' &&
+            !situations_have(node->situations, SITUATION_FENCED) && strcmp(node->cluster, id) == 0)
             return node;
     }
     return NULL;
@@ -30,22 +44,20 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
 {
     const struct observed_node *ours = find_serving(cluster, cluster->id),
                                *other = find_serving(cluster, foreign->cluster);
-    char advice[2 * HOLDFAST_URL_MAX + 400];
     if (other == NULL || (successor == NULL && (ours == NULL || other->keys == 0)))
         return false;
     /* This function is called for each node of the other cluster, but the split should be reported
      * only once.  So report it only when `foreign` is that cluster's first serving node. */
     if (other != foreign)
         return true;
-    if (successor != NULL)
+    enum situation situation = SITUATION_TWO_CLUSTERS;
+    if (successor != NULL) {
         ours = successor;
-    snprintf(advice, sizeof advice,
-             "send all clients to one of them%s; compare `holdfast export --endpoints=%s` with "
-             "`holdfast export --endpoints=%s`, and copy what it lacks; only then let the nodes of "
-             "the other join it",
-             successor != NULL ? ", normally the old one, whose majority is not lost" : "",
-             other->url, ours->url);
-    problem(report, "cluster", advice,
+        situation = find_in(cluster, other->cluster, SITUATION_TAKEN_OVER) != NULL
+                        ? SITUATION_TWO_AFTER_TAKE_OVER
+                        : SITUATION_TWO_AFTER_RECOVERY;
+    }
+    problem(report, "cluster", ADVICE(situation, .url = ours->url, .other_url = other->url),
             "two clusters are serving, and each may have writes that the other lacks: %s is in %s, "
             "and %s %s %s",
             other->name, other->cluster, ours->name,
@@ -53,55 +65,22 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
     return true;
 }
 
-static void report_newer(struct report *report, const struct observed_node *node,
-                         const char *endpoint)
-{
-    char advice[2 * ADDRESS_MAX + HOLDFAST_URL_MAX + 400];
-    snprintf(advice, sizeof advice,
-             "send all clients to one of them; to keep the old one, stop the node at %s, and run "
-             "`holdfast member remove %s --endpoints=%s`; to keep the newer "
-             "one, stop all members of the old one, and join them to it",
-             node->newer_cluster_at, node->newer_cluster_at, endpoint);
-    problem(report, node->name, advice,
-            "alarm split: a cluster that was recovered or restored from its own runs at %s, and "
-            "may accept other writes",
-            node->newer_cluster_at);
-}
-
-static void report_other(struct report *report, const struct observed_node *node)
-{
-    problem(report, node->name,
-            "run holdfast doctor with that node's HTTP address among the --endpoints; send all "
-            "clients to one cluster, and stop all members of the other",
-            "alarm split: the node at %s belongs to another cluster, such as the one before a "
-            "recovery or restore, and counts this node as its member; if it has a leader, two "
-            "clusters accept writes",
-            node->other_cluster_at);
-}
-
 /* Prints a single finding that covers all fenced nodes of the cluster `id`.  Returns false if there
  * are none. */
 static bool report_fence(struct report *report, const struct observed_cluster *all, const char *id)
 {
-    char names[HOLDFAST_NODES_MAX * (NODE_NAME_MAX + 2)] = "", advice[2 * ADDRESS_MAX + 600];
+    char names[HOLDFAST_NODES_MAX * (NODE_NAME_MAX + 2)] = "";
     const char *newer_at = NULL;
     for (uint32_t i = 0; i < all->n_nodes; i++) {
         const struct observed_node *node = &all->nodes[i];
-        if (node->is_fenced && strcmp(node->cluster, id) == 0) {
+        if (situations_have(node->situations, SITUATION_FENCED) && strcmp(node->cluster, id) == 0) {
             text_append(names, sizeof names, ", ", node->name);
-            newer_at = node->newer_cluster_at;
+            newer_at = node->other_cluster_at;
         }
     }
     if (newer_at == NULL)
         return false;
-    snprintf(advice, sizeof advice,
-             "to keep the newer cluster, stop each fenced node, move its data directory aside, and "
-             "start it with --join=%s instead of --peers; to go back to the old cluster, which "
-             "lacks the newer one's writes, stop all nodes of the newer one and move their data "
-             "directories aside, then stop each fenced node, run holdfast resume with its flags, "
-             "and start it again; each fenced node's log has both commands",
-             newer_at);
-    problem(report, "cluster", advice,
+    problem(report, "cluster", ADVICE(SITUATION_FENCED, .address = newer_at),
             "alarm split: the old cluster has no leader, and its members that have found a "
             "recovered or restored one at %s are fenced, so they neither vote nor serve: %s",
             newer_at, names);
@@ -114,38 +93,54 @@ bool doctor_check_fenced_cluster(struct report *report, const struct observed_cl
            report_fence(report, cluster, cluster->id);
 }
 
-/* Reports a split that the node `old` has detected: a second cluster is running, which was
- * recovered or restored from the data of `old`'s cluster. */
-static void report_old_side(struct report *report, const struct observed_cluster *all,
-                            const struct observed_node *old)
+static void report_split(struct report *report, const struct observed_node *node,
+                         enum situation situation, const char *url)
 {
-    const struct observed_node *serving = find_serving(all, old->cluster);
-    if (serving == NULL && report_fence(report, all, old->cluster))
-        return;
-    const char *old_cluster_url = serving != NULL ? serving->url : old->url;
-    report_newer(report, old, old_cluster_url);
+    problem(report, node->name, ADVICE(situation, .address = node->other_cluster_at, .url = url),
+            "alarm split, with the node at %s: %s", node->other_cluster_at,
+            SITUATIONS[situation].sentence);
 }
 
-/* Reports a split: an old cluster is still running next to a newer cluster that was recovered or
- * restored from it.  Nodes of both clusters may raise an alarm about the split.  The alarm of an
- * old node is preferred, because it says more: only the old nodes know that the other cluster is a
- * newer copy. */
+/* Nodes of both clusters may raise the alarm.  That of an old node is preferred, because only the
+ * old nodes know that the other cluster is a newer copy. */
 void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster)
 {
-    const struct observed_node *old = NULL, *new = NULL;
-    bool sees_both = false;
-    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
-        const struct observed_node *node = &cluster->nodes[i];
-        if (old == NULL && node->newer_cluster_at[0] != '\0')
-            old = node;
-        if (new == NULL && node->other_cluster_at[0] != '\0')
-            new = node;
-        sees_both |= node->responds && strcmp(node->cluster, cluster->id) != 0;
+    const struct observed_node *taken_over = find_in(cluster, NULL, SITUATION_TAKEN_OVER);
+    const struct observed_node *old = taken_over;
+    if (old == NULL)
+        old = find_in(cluster, NULL, SITUATION_SUPERSEDED);
+    if (old == NULL)
+        old = find_in(cluster, NULL, SITUATION_FENCED);
+    if (old != NULL) {
+        const struct observed_node *serving = find_serving(cluster, old->cluster);
+        if (serving != NULL || !report_fence(report, cluster, old->cluster))
+            report_split(report, old, taken_over ? SITUATION_TAKEN_OVER : SITUATION_SUPERSEDED,
+                         serving != NULL ? serving->url : old->url);
+        return;
     }
-    if (old != NULL)
-        report_old_side(report, cluster, old);
-    else if (new != NULL && !sees_both)
-        report_other(report, new);
+    const struct observed_node *new = find_in(cluster, NULL, SITUATION_SUCCESSOR);
+    bool sees_both = false;
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        sees_both |=
+            cluster->nodes[i].responds && strcmp(cluster->nodes[i].cluster, cluster->id) != 0;
+    if (new != NULL && !sees_both)
+        report_split(report, new, SITUATION_SUCCESSOR, NULL);
+}
+
+void doctor_check_situations(struct report *report, const struct observed_cluster *cluster,
+                             const struct observed_node *node)
+{
+    for (enum situation s = 0; s < NAMED_SITUATIONS; s++) {
+        const struct situation_row *row = &SITUATIONS[s];
+        if (!situations_have(node->situations, s) || situations_raise(1U << s, "split") ||
+            (s == SITUATION_STATE_UNDECIDED && doctor_node_differs_from_leader(cluster, node)))
+            continue;
+        if (row->alarm != NULL)
+            problem(report, node_label(node), ADVICE(s), "alarm %s: %s", row->alarm, row->sentence);
+        else
+            report_finding(report, row->level == LOG_LEVEL_ERROR ? FINDING_PROBLEM : FINDING_NOTE,
+                           node_label(node), ADVICE(s), "%s", row->sentence);
+    }
 }
 
 bool doctor_node_differs_from_leader(const struct observed_cluster *cluster,
@@ -153,20 +148,17 @@ bool doctor_node_differs_from_leader(const struct observed_cluster *cluster,
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         const struct observed_node *other = &cluster->nodes[i];
-        if (strcmp(other->state, "leader") == 0 && observed_has(&other->alarms, "state_undecided"))
+        if (strcmp(other->state, "leader") == 0 &&
+            situations_have(other->situations, SITUATION_STATE_UNDECIDED))
             return false;
     }
     return cluster->from_leader && strcmp(node->cluster, cluster->id) == 0 &&
-           observed_has(&node->alarms, "state_undecided");
+           situations_have(node->situations, SITUATION_STATE_UNDECIDED);
 }
 
 void doctor_report_divergence(struct report *report, const struct observed_node *node)
 {
-    problem(report, node->name,
-            "stop it and copy its data directory now; to keep its data, stop all members and run "
-            "holdfast recover on it, and on no other node; to keep the leader's, replace it with "
-            "--join and --replace; "
-            "either way, the writes that only the other has are lost",
+    problem(report, node->name, ADVICE(SITUATION_DIFFERS_FROM_LEADER),
             "alarm state_undecided: its data differs from the leader's: it may "
             "have the only copy of acknowledged writes");
 }

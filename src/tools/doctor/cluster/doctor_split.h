@@ -21,6 +21,10 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
  * that cluster. */
 void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster);
 
+/* Reports the situations of one node, except those that concern two clusters. */
+void doctor_check_situations(struct report *report, const struct observed_cluster *cluster,
+                             const struct observed_node *node);
+
 /* If the cluster has no leader and some of its members are fenced, reports that and returns true.
  *
  * After a result of true, the caller must not give the usual advice to start a majority of the

@@ -11,7 +11,9 @@
 
 #include <base/encoding/text.h>
 #include <base/limits.h>
+#include <holdfast/client.h>
 #include <node/node.h>
+#include <node/situation.h>
 #include <server/directory/directory_advice.h>
 #include <tools/doctor/cluster/doctor_identity.h>
 #include <tools/doctor/cluster/doctor_recovery.h>
@@ -20,10 +22,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { ADVICE_MAX = 4096 };
-
 /* What doctor knows about a split into a new cluster and the survivors of an older one. */
-struct situation {
+struct sides {
     /* The survivor with the most data.  Witnesses store no data, so a witness is chosen only if all
      * survivors are witnesses. */
     const struct survivor *best;
@@ -42,15 +42,15 @@ static bool has_more_data(const struct survivor *a, const struct survivor *b)
     return doctor_is_better_to_recover(a->last, a->raft_addr, b->last, b->raft_addr);
 }
 
-static bool are_all_survivors_witnesses(const struct situation *situation)
+static bool are_all_survivors_witnesses(const struct sides *sides)
 {
     /* has_more_data ranks witnesses last, so `best` is a witness only if every survivor is. */
-    return situation->best->witness;
+    return sides->best->witness;
 }
 
-static struct situation assess(const struct observed_cluster *cluster)
+static struct sides assess(const struct observed_cluster *cluster)
 {
-    struct situation found = { 0 };
+    struct sides found = { 0 };
     for (uint32_t i = 0; i < cluster->n_survivors; i++) {
         const struct survivor *survivor = &cluster->survivors[i];
         if (found.best == NULL || has_more_data(survivor, found.best))
@@ -68,134 +68,70 @@ static struct situation assess(const struct observed_cluster *cluster)
     return found;
 }
 
-/* ---- Each of these functions appends a piece of advice to `advice`, which has ADVICE_MAX bytes.
- */
-
-static void add_text(char *advice, const char *text)
+/* Returns the advice for `survivor`, in `out`.  `join` is the address that nodes are to join. */
+static const char *advise(char out[SITUATION_ADVICE_MAX], enum situation situation,
+                          const struct sides *sides, const struct survivor *survivor,
+                          const char *join)
 {
-    text_append(advice, ADVICE_MAX, "", text);
+    char export[HOLDFAST_URL_MAX + 100] = "";
+    bool knows_path = survivor->data_dir[0] != '\0';
+    char *aside = knows_path ? server_remote_aside_command(survivor->data_dir) : NULL;
+    char *recover = knows_path ? server_tool_command("recover", survivor->data_dir) : NULL;
+    if (sides->new_node != NULL)
+        snprintf(export, sizeof export,
+                 "(umask 077; set -C; holdfast export --only-endpoints --endpoints=%s "
+                 ">new-cluster.keys)",
+                 sides->new_node->url);
+    out[0] = '\0';
+    situation_append_advice(out, SITUATION_ADVICE_MAX, situation,
+                            (struct blanks){ .node = survivor->name,
+                                             .join = join,
+                                             .aside = aside,
+                                             .recover = recover,
+                                             .export = export });
+    free(aside);
+    free(recover);
+    return out;
 }
 
-/* Takes ownership of `command`. */
-static void add_command(char *advice, char *command)
+/* Reports that a new, empty cluster at the addresses of an earlier one has elected a leader. */
+static void report_displaced(struct report *report, const struct sides *sides)
 {
-    add_text(advice, "`");
-    add_text(advice, command);
-    add_text(advice, "`");
-    free(command);
-}
-
-static void add_export(char *advice, const struct situation *situation)
-{
-    add_text(advice, "save what was written to the new cluster");
-    if (situation->new_node == NULL) {
-        add_text(advice, " with holdfast export");
-        return;
-    }
-    add_text(advice, " with `(umask 077; set -C; holdfast export --only-endpoints --endpoints=");
-    add_text(advice, situation->new_node->url);
-    add_text(advice, " >new-cluster.keys)`");
-}
-
-static void add_recover(char *advice, const struct survivor *survivor)
-{
-    if (survivor->data_dir[0] == '\0')
-        add_text(advice, "holdfast recover with its flags");
-    else
-        add_command(advice, server_tool_command("recover", survivor->data_dir));
-}
-
-static void add_join(char *advice, const char *raft_addr)
-{
-    add_text(advice, "`--join=");
-    add_text(advice, raft_addr);
-    add_text(advice, "` instead of --peers");
-}
-
-static void add_move_aside(char *advice, const struct survivor *survivor)
-{
-    add_text(advice, "stop it, move its data directory away");
-    if (survivor->data_dir[0] == '\0')
-        return;
-    add_text(advice, " with ");
-    add_command(advice, server_remote_aside_command(survivor->data_dir));
-}
-
-/* Reports that a new, empty cluster has formed at the addresses of an earlier cluster, and has
- * elected a leader.  The survivors still have the data, but they have no leader. */
-static void report_displaced_data(struct report *report, const struct situation *situation)
-{
-    const struct survivor *best = situation->best;
-    char advice[ADVICE_MAX] = "stop the clients, keep the survivors' directories, and ";
-    add_export(advice, situation);
-    add_text(advice,
-             "; if the new cluster's nodes still have their earlier directories, restart "
-             "them with those, which loses nothing; otherwise start any other survivors and "
-             "ask doctor again, then stop all nodes of both clusters, and on ");
-    add_text(advice, best->name);
-    add_text(advice, " alone run ");
-    add_recover(advice, best);
-    add_text(advice, ", which gives up the writes that it never received; start it, and then each "
-                     "other node with its data directory moved aside and ");
-    add_join(advice, best->raft_addr);
-    add_text(advice,
-             "; if the new cluster is intended, join the survivors to it in that way instead");
-    add_text(advice, "; a backup may have more: before it asks you to confirm, recover prints the "
-                     "command that compares them");
-    problem(report, "cluster", advice,
-            "alarm split: the earlier cluster's data is on %s, without a leader, and %s at %s has "
-            "the most of it, up to entry %" PRIu64 " of term %" PRIu64 "; a new cluster has formed "
-            "without that data at its voters' addresses, such as %s, and may accept writes",
-            situation->names, best->name, best->raft_addr, best->last.index, best->last.term,
-            best->new_cluster_addr);
-}
-
-static void report_displaced_witness(struct report *report, const struct situation *situation)
-{
-    const struct survivor *witness = situation->best;
-    char advice[ADVICE_MAX] =
-        "if the new cluster lacks keys, stop the clients, and start the earlier "
-        "cluster's nodes with their data, or restore a backup; to give the "
-        "witness to the new cluster instead, ";
-    add_move_aside(advice, witness);
-    add_text(advice, ", and start it with ");
-    add_join(advice, witness->new_cluster_addr);
-    problem(report, witness->name, advice,
-            "alarm split: this witness of an earlier cluster has no data, and a new cluster "
-            "accepts writes at its voters' addresses, such as %s",
-            witness->new_cluster_addr);
-}
-
-static void report_both_serving(struct report *report, const struct situation *situation)
-{
-    const struct survivor *member = situation->with_leader;
-    char advice[ADVICE_MAX] = "send all clients to the earlier cluster, and ";
-    add_export(advice, situation);
-    add_text(advice, "; then stop all nodes of the new cluster, and start each with its data "
-                     "directory moved aside, --replace with its name, and ");
-    add_join(advice, member->raft_addr);
-    add_text(advice, "; if that address was given away on purpose, remove its member from the "
-                     "earlier cluster instead");
-    problem(report, "cluster", advice,
+    const struct survivor *best = sides->best, *member = sides->with_leader;
+    char advice[SITUATION_ADVICE_MAX];
+    if (member != NULL)
+        problem(
+            report, "cluster",
+            advise(advice, SITUATION_TWO_AFTER_WIPE, sides, member, member->raft_addr),
             "alarm split: two clusters accept writes: the earlier one of %s at %s has the data, "
             "and a new one has formed without it at its voters' addresses, such as %s",
             member->name, member->raft_addr, member->new_cluster_addr);
+    else if (are_all_survivors_witnesses(sides))
+        problem(report, best->name,
+                advise(advice, SITUATION_DISPLACED_WITNESS, sides, best, best->new_cluster_addr),
+                "alarm split: this witness of an earlier cluster has no data, and a new cluster "
+                "accepts writes at its voters' addresses, such as %s",
+                best->new_cluster_addr);
+    else
+        problem(
+            report, "cluster",
+            advise(advice, SITUATION_DISPLACED_DATA, sides, best, best->raft_addr),
+            "alarm split: the earlier cluster's data is on %s, without a leader, and %s at %s has "
+            "the most of it, up to entry %" PRIu64 " of term %" PRIu64 "; a new cluster has formed "
+            "without that data at its voters' addresses, such as %s, and may accept writes",
+            sides->names, best->name, best->raft_addr, best->last.index, best->last.term,
+            best->new_cluster_addr);
 }
 
 /* Reports a member that has kept its old data directory when the others were restored from a
  * backup. */
-static void report_leftover(struct report *report, const struct survivor *survivor)
+static void report_leftover(struct report *report, const struct sides *sides,
+                            const struct survivor *survivor)
 {
-    char advice[ADVICE_MAX] = "to finish the restore, ";
-    add_move_aside(advice, survivor);
-    add_text(advice,
-             survivor->witness
-                 ? ", and start it again with the same --peers as the others"
-                 : ", and restore the same backup there too: holdfast restore FILE, then its "
-                   "flags");
-    add_text(advice, "; to keep the earlier cluster, start the restored nodes with their old data "
-                     "directories instead");
-    problem(report, survivor->name, advice,
+    char advice[SITUATION_ADVICE_MAX];
+    enum situation situation =
+        survivor->witness ? SITUATION_LEFTOVER_WITNESS : SITUATION_LEFTOVER_NODE;
+    problem(report, survivor->name, advise(advice, situation, sides, survivor, NULL),
             "this %s at %s still has its data directory from before the restore, and refuses the "
             "restored nodes, such as %s",
             survivor->witness ? "witness" : "node", survivor->raft_addr,
@@ -252,39 +188,31 @@ static bool find_unaware_witness(const struct observed_cluster *cluster, struct 
  * Returns true if it has reported the survivors and all are witnesses.  The report then explains
  * everything, and the caller skips its checks of each member. */
 static bool check_partial_restore(struct report *report, const struct observed_cluster *cluster,
-                                  const struct situation *situation)
+                                  const struct sides *sides)
 {
     if (is_talking_to_data_survivor(cluster))
         return false; /* doctor_diagnose then checks the leader and each member. */
     for (uint32_t i = 0; i < cluster->n_survivors; i++)
-        report_leftover(report, &cluster->survivors[i]);
-    return are_all_survivors_witnesses(situation);
+        report_leftover(report, sides, &cluster->survivors[i]);
+    return are_all_survivors_witnesses(sides);
 }
 
 bool doctor_check_survivors(struct report *report, const struct observed_cluster *cluster)
 {
-    const struct situation situation = assess(cluster);
-    if (situation.best == NULL) {
+    const struct sides sides = assess(cluster);
+    if (sides.best == NULL) {
         struct survivor witness;
         bool is_found = find_unaware_witness(cluster, &witness);
         if (is_found)
-            report_leftover(report, &witness);
+            report_leftover(report, &sides, &witness);
         return is_found;
     }
-    if (situation.with_leader != NULL) {
-        if (situation.new_cluster_has_leader)
-            report_both_serving(report, &situation);
-        return false;
-    }
-    if (situation.new_cluster_has_leader) {
-        if (are_all_survivors_witnesses(&situation))
-            report_displaced_witness(report, &situation);
-        else
-            report_displaced_data(report, &situation);
-        return true;
-    }
+    if (sides.new_cluster_has_leader)
+        report_displaced(report, &sides);
+    if (sides.new_cluster_has_leader || sides.with_leader != NULL)
+        return sides.with_leader == NULL;
     /* Some members still have an old cluster's data, others form a new cluster, and neither cluster
      * has a leader.  Assume that a backup was restored on only some of the members, which made them
      * a new cluster. */
-    return check_partial_restore(report, cluster, &situation);
+    return check_partial_restore(report, cluster, &sides);
 }

@@ -7,6 +7,7 @@
  *   - The number of voters with data is odd, so the witness does not help. */
 #include <tools/doctor/cluster/doctor_witness.h>
 
+#include <node/situation.h>
 #include <tools/doctor/cluster/doctor_recovery.h>
 
 #include <inttypes.h>
@@ -107,9 +108,8 @@ void doctor_check_witness(struct report *report, const struct observed_cluster *
     if (doctor_is_node_plus_witness(cluster))
         return; /* check_quorum already warns about a cluster of one data node and a witness. */
     if (witnesses > 1 && !cluster->from_leader)
-        problem(report, "witness",
-                "on all but one, move the data directory aside and start without --witness",
-                "a cluster has at most one witness, and this one has %u", witnesses);
+        problem(report, "witness", ADVICE(SITUATION_MANY_WITNESSES), "%s, and this one has %u",
+                SITUATIONS[SITUATION_MANY_WITNESSES].sentence, witnesses);
     else if (witnesses > 0 && copies % 2 == 1)
         warning(report, "witness", "remove the witness, or add or remove a node with data",
                 "it adds no safety to an odd number of voters with data (%u)", copies);

@@ -15,6 +15,7 @@
 #include <base/overload.h>
 #include <holdfast/client.h>
 #include <node/node.h>
+#include <node/situation.h>
 #include <peer/refusal.h>
 #include <raft/raft.h>
 #include <server/options/options.h>
@@ -100,15 +101,9 @@ struct observed_node {
         version[32], raft_addr[ADDRESS_MAX + 1];
     struct observed_names alarms;
 
-    /* The Raft address of a node in a newer cluster, which `holdfast recover` or `holdfast restore`
-     * has made from this cluster's data.  It is "" if the node has found no such cluster. */
-    char newer_cluster_at[ADDRESS_MAX + 1];
-    /* Another cluster may list this node as a member too.  If this node has noticed that, the field
-     * holds the Raft address of a node of the other cluster.  Otherwise it is "". */
+    situation_set situations;
+    /* The Raft address in the other cluster that `situations` speak of, or "". */
     char other_cluster_at[ADDRESS_MAX + 1];
-    /* True if the node is fenced, because the cluster at `newer_cluster_at` has replaced the node's
-     * cluster. */
-    bool is_fenced;
     /* True if the node is a survivor. */
     bool is_survivor;
     bool knows_survivors; /* True if the node's /status lists any survivors. */

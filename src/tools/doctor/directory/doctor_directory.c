@@ -10,7 +10,7 @@
 #include <base/err.h>
 #include <base/error_text.h>
 #include <base/os/shortage.h>
-#include <base/panic.h>
+#include <node/situation.h>
 #include <server/directory/directory_advice.h>
 #include <storage/datadir/directory_facts.h>
 #include <storage/datadir/directory_scan.h>
@@ -219,27 +219,12 @@ static void prepare_advice(struct directory_check *check)
     struct stored_log log;
     directory_log_facts(check->path, &log);
     check->is_witness = log.is_witness;
-    bool has_peers_to_copy_from = peers[0] != '\0';
-    bool stores_data = !check->is_witness;
-    check->is_repairable = stores_data && has_peers_to_copy_from;
-    int size;
-    if (check->is_witness)
-        size = asprintf(&check->advice,
-                        "stop the witness, run `%s`, and start it with `--witness --join=%s "
-                        "--replace=%s` instead of --peers",
-                        aside, peers[0] != '\0' ? peers : "ADDRESS", basename(check->path));
-    else if (check->is_repairable)
-        size = asprintf(&check->advice,
-                        "if the other members have a leader, stop the node, run `%s`, and start it "
-                        "with `--join=%s --replace=%s` instead of --peers; if the majority is lost "
-                        "for good, run `%s` to see what can be saved",
-                        aside, peers, basename(check->path), recover);
-    else
-        size = asprintf(&check->advice,
-                        "this node has the only copy of the data: stop it, and run `%s` to see "
-                        "what can be saved",
-                        recover);
-    require_memory(size >= 0);
+    enum situation situation = situation_of_damage(check->is_witness, peers[0] != '\0');
+    check->is_repairable = situation == SITUATION_DAMAGED_MEMBER;
+    check->advice = situation_advice(situation, (struct blanks){ .node = basename(check->path),
+                                                                 .join = peers,
+                                                                 .aside = aside,
+                                                                 .recover = recover });
     free(aside);
     free(recover);
 }
