@@ -68,6 +68,7 @@ static size_t print_blank(FILE *out, const char *text, const struct blanks *blan
         { "{OTHER_URL}", blanks->other_url, "URL", "" },
         { "{ASIDE}", blanks->aside, "mv", "`" },
         { "{RECOVER}", blanks->recover, "holdfast recover with its flags", "`" },
+        { "{RESUME}", blanks->resume, "holdfast resume with its flags", "`" },
         { "{EXPORT}", blanks->export, "holdfast export", "`" },
     };
     size_t i = 0;

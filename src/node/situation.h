@@ -78,6 +78,13 @@ enum situation {
     SITUATION_FOREIGN_NODE,
     SITUATION_LEFT_BEHIND, /* It has no leader, and its cluster has a successor. */
     SITUATION_SHARED_NAME,
+
+    /* The commands `recover` and `restore` say what comes next. */
+    SITUATION_RECOVER_DAMAGED,
+    SITUATION_RECOVER_FENCED,
+    SITUATION_RECOVER_AMONG_OTHERS, /* With --running, while another member may have data. */
+    SITUATION_RECOVERED,
+    SITUATION_RESTORED_WITH_STRANGERS, /* --peers has addresses that the backup lacks. */
     N_SITUATIONS
 };
 
@@ -154,7 +161,7 @@ extern const struct situation_row SITUATIONS[N_SITUATIONS];
 /* The values for the blanks.  One that is NULL or "" is replaced by a general word. */
 struct blanks {
     const char *node, *address, *join, *cluster, *flags, *url, *other_url;
-    const char *aside, *recover, *export; /* Whole commands. */
+    const char *aside, *recover, *resume, *export; /* Whole commands. */
 };
 
 /* Returns the advice with its blanks filled in.  The caller frees it. */

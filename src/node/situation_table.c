@@ -280,5 +280,25 @@ const struct situation_row SITUATIONS[N_SITUATIONS] = {
         .advice = "to rename the member at {ADDRESS} while all others are healthy, stop it, move "
                   "its data directory aside, and start it with a new --id and `--join={JOIN} "
                   "--replace={NODE}` instead of --peers" },
+
+    /* ---- recover and restore */
+
+    [SITUATION_RECOVER_DAMAGED] = {
+        .advice = "recover another member, or run {ASIDE} and restore a backup: holdfast restore "
+                  "FILE, then this node's flags" },
+    [SITUATION_RECOVER_FENCED] = {
+        .advice = "To join that cluster, stop this node, run {ASIDE}, and start it with "
+                  "--join={JOIN}.\nOnly if that cluster is gone for good, stop this node, run "
+                  "{RESUME}, and recover the stopped node." },
+    [SITUATION_RECOVER_AMONG_OTHERS] = {
+        .advice = "If the majority is lost for good, and this node has the most data, do one of "
+                  "these:\n"
+                  "  Start every other member without its data, with --discover or --join={JOIN}, "
+                  "and try again.\n"
+                  "  Stop all members, including this one, and run {RECOVER}." },
+    [SITUATION_RECOVERED] = {
+        .advice = "--join={JOIN}, members of the old cluster after moving their data aside" },
+    [SITUATION_RESTORED_WITH_STRANGERS] = { .advice = "Then move this data aside, and restore "
+    "again:" },
 };
 /* clang-format on */

@@ -6,7 +6,6 @@
 #define TOOLS_DOCTOR_DOCTOR_REPORT_H
 
 #include <base/encoding/json.h>
-#include <node/situation.h>
 
 #include <stdio.h>
 
@@ -34,12 +33,6 @@ void report_finding(struct report *report, enum severity severity, const char *a
 #define noted(report, about, advice, ...)                                                          \
     report_finding(report, FINDING_NOTE, about, advice, __VA_ARGS__)
 #define passed(report, about, ...) report_finding(report, FINDING_OK, about, "", __VA_ARGS__)
-
-/* The table's advice for a finding, with the members of struct blanks as further arguments.  The
- * text lasts until the end of the enclosing block. */
-enum { SITUATION_ADVICE_MAX = 4096 };
-#define ADVICE(situation, ...) \
-    situation_append_advice((char[SITUATION_ADVICE_MAX]){ "" }, SITUATION_ADVICE_MAX, situation, (struct blanks){ __VA_ARGS__ })
 
 /* Prints the number of problems and warnings, unless the output is JSON.  Returns the exit status:
  * 1 if there was a problem, and otherwise 0. */

@@ -33,6 +33,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <tools/advice.h>
 #include <unistd.h>
 
 struct dialogue {
@@ -195,9 +196,7 @@ static int fail(enum err err, const char *path, const char *name, const char *me
     if (err != ERR_CORRUPT)
         return usage_error("%s", message);
     char *aside = server_aside_command(path);
-    usage_error("%s; recover another member, or run `%s` and restore a backup: holdfast restore "
-                "FILE, then this node's flags",
-                message, aside);
+    usage_error("%s; %s", message, ADVICE(SITUATION_RECOVER_DAMAGED, .aside = aside));
     free(aside);
     advise_export(path, name);
     return EXIT_STATUS_CORRUPT;
@@ -211,12 +210,11 @@ static bool check_fence(const char *path, struct stored_log *log)
         return true;
     char *aside = server_aside_command(path);
     char *resume = server_tool_command("resume", path);
-    print_failure("this node is fenced: it has met a cluster that was recovered or restored from "
-                  "its own, and a recovery would make a second one; nothing was changed\n"
-                  "To join that cluster, stop this node, run `%s`, and start it with --join=%s.\n"
-                  "Only if that cluster is gone for good, stop this node, run `%s`, and recover "
-                  "the stopped node.",
-                  aside, log->fenced_by, resume);
+    print_failure(
+        "this node is fenced: it has met a cluster that was recovered or restored from "
+        "its own, and a recovery would make a second one; nothing was changed\n"
+        "%s",
+        ADVICE(SITUATION_RECOVER_FENCED, .aside = aside, .join = log->fenced_by, .resume = resume));
     free(aside);
     free(resume);
     return false;
@@ -242,12 +240,9 @@ static bool pause_node(const char *path)
     char *recover = server_tool_command("recover", path);
     fprintf(stderr,
             "Before you give up any data, run `holdfast doctor`, and compare your backup.\n"
-            "If the majority is lost for good, and this node has the most data, do one of these:\n"
-            "  Start every other member without its data, with --discover or --join=%s, and try "
-            "again.\n"
-            "  Stop all members, including this one, and run `%s`.\n"
+            "%s\n"
             "docs/operations/lost-majority.md has the steps, also for Kubernetes.\n",
-            node.raft_addr, recover);
+            ADVICE(SITUATION_RECOVER_AMONG_OTHERS, .join = node.raft_addr, .recover = recover));
     free(recover);
     return false;
 }
@@ -308,11 +303,12 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
         return EXIT_STATUS_OK;
     }
     const char *raft_addr = recovery.identity.raft_addr;
-    printf("%s: %s with its previous flags; others join it with\n"
-           "--join=%s, members of the old cluster after moving their data aside\n",
-           recovery.done ? "already recovered" : "recovered",
-           flags->running ? "the node now starts again" : "start the node",
-           raft_addr[0] != '\0' ? raft_addr : "ITS_RAFT_ADDRESS");
+    printf(
+        "%s: %s with its previous flags; others join it with\n"
+        "%s\n",
+        recovery.done ? "already recovered" : "recovered",
+        flags->running ? "the node now starts again" : "start the node",
+        ADVICE(SITUATION_RECOVERED, .join = raft_addr[0] != '\0' ? raft_addr : "ITS_RAFT_ADDRESS"));
     return EXIT_STATUS_OK;
 }
 

@@ -53,6 +53,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <tools/advice.h>
 
 struct restore {
     struct backup_source *source;
@@ -274,9 +275,9 @@ static void warn_of_stale_peers(const struct restore *restore, const struct opti
     printf("Note: the new cluster will wait for %s, which the backup's cluster did not have.\n"
            "If that is a mistake, give every node the backup's members instead:\n"
            "  peers = %s\n"
-           "Then move this data aside, and restore again:\n"
+           "%s\n"
            "  %s\n",
-           strangers, members, aside);
+           strangers, members, ADVICE(SITUATION_RESTORED_WITH_STRANGERS), aside);
     free(aside);
 }
 

@@ -16,6 +16,7 @@
 #include <node/situation.h>
 #include <raft/raft.h>
 #include <server/stand_in.h>
+#include <tools/advice.h>
 #include <tools/doctor/cluster/doctor_identity.h>
 #include <tools/doctor/cluster/doctor_names.h>
 #include <tools/doctor/cluster/doctor_nodes.h>

@@ -4,6 +4,7 @@
 #include <tools/doctor/cluster/doctor_names.h>
 
 #include <node/situation.h>
+#include <tools/advice.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -12,6 +12,7 @@
 #include <base/log.h>
 #include <holdfast/client.h>
 #include <node/situation.h>
+#include <tools/advice.h>
 
 #include <stdio.h>
 #include <string.h>

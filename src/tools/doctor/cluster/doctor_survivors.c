@@ -15,6 +15,7 @@
 #include <node/node.h>
 #include <node/situation.h>
 #include <server/directory/directory_advice.h>
+#include <tools/advice.h>
 #include <tools/doctor/cluster/doctor_identity.h>
 #include <tools/doctor/cluster/doctor_recovery.h>
 

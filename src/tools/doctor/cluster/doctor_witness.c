@@ -8,6 +8,7 @@
 #include <tools/doctor/cluster/doctor_witness.h>
 
 #include <node/situation.h>
+#include <tools/advice.h>
 #include <tools/doctor/cluster/doctor_recovery.h>
 
 #include <inttypes.h>
