@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""The manual pages have the current text of each flag, metric and alert.  --fix rewrites them.
+"""The manual pages have the current text of each flag, metric, alert and situation.  --fix rewrites them.
 
 The pages are committed whole, so that `man` reads them in a checkout, and no build has to run a program for them.
 Only the regions between the comments "BEGIN name" and "END name" are generated.  In the list of flags, the text after
-a heading and after an entry's first paragraph is written by hand, and is kept."""
+a heading and after an entry's first paragraph is written by hand, and is kept.  The page of the situations ends
+with its generated table."""
 
 import dataclasses
 import re
@@ -16,6 +17,7 @@ SERVER_PAGE, METRICS_PAGE = "man/holdfast-server.8", "man/holdfast-metrics.7"
 OPTIONS = "src/server/options/options_table.c"
 METRIC_TABLES, OTHER_METRICS = "src/api/monitoring/metrics.c", "src/api/monitoring/prometheus.c"
 ALERT_RULES = "deploy/monitoring/holdfast-alerts.yml"
+SITUATION_TABLE, SITUATION_PAGE = "src/node/situation_table.c", "docs/reference/situations.md"
 
 
 class Mistake(Exception):
@@ -217,6 +219,24 @@ def alert_entries(top: str) -> Iterator[str]:
         yield f".It {name} ({severity[1]}{f', after {delay[1]}' if delay else ''})\n{mdoc(description)}"
 
 
+# ---- Situations
+
+
+def situation_rows(top: str) -> Iterator[str]:
+    """Only the situations of a running node have names.  The messages for the others bring their own advice."""
+    for name, row in re.findall(r'(?ms)^    \[SITUATION_\w+\] = \{\s*"(\w+)"(.*?)\},$', read(top, SITUATION_TABLE)):
+        fields = {key: strings_in(text)[0] for key, text in re.findall(rf"\.(\w+) = ((?:{STRING}\s*)+)", row)}
+        alarm = f"`{fields['alarm']}`" if "alarm" in fields else "none"
+        advice = re.sub(r"\{([A-Z]+)\}", r"\1", fields["advice"])
+        advice = re.sub(r"`[^`]*`|(--[a-z]+(?:=\w+)?)", lambda m: f"`{m[1]}`" if m[1] else m[0], advice)
+        yield f"| `{name}` | {alarm} | {capitalized(fields['sentence'])}. | {capitalized(advice)}. |\n"
+
+
+def situation_page(top: str) -> str:
+    head, rule, _ = read(top, SITUATION_PAGE).partition("|---|\n")
+    return head + rule + "".join(situation_rows(top))
+
+
 # ---- The pages
 
 
@@ -249,6 +269,7 @@ def current_pages(top: str) -> dict[str, str]:
             etcd=metric_list(metrics, of_etcd=True),
             alerts=tagged_list(alert_entries(top)),
         ),
+        SITUATION_PAGE: situation_page(top),
     }
 
 

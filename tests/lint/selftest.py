@@ -18,6 +18,7 @@ import lmdb_layout
 import log_members
 import names
 import purity
+import rejoin_advice
 import size
 import sources
 import uses
@@ -410,6 +411,7 @@ class GeneratedPages(unittest.TestCase):
         g = generated_pages
         headers = sources.files(sources.TOP, ["src"], (".h",))
         paths = g.SERVER_PAGE, g.METRICS_PAGE, g.OPTIONS, g.METRIC_TABLES, g.OTHER_METRICS, g.ALERT_RULES, *headers
+        paths += g.SITUATION_TABLE, g.SITUATION_PAGE
         texts = {name: g.read(sources.TOP, name) for name in paths}
         self.assertIn(old, texts[path])
         tree = Tree(**{**texts, path: texts[path].replace(old, new, 1)})
@@ -426,6 +428,7 @@ class GeneratedPages(unittest.TestCase):
             (g.METRIC_TABLES, '"reads_total"', '"gets"', g.METRICS_PAGE, ".It Va holdfast_gets Pq counter\n"),
             (g.OTHER_METRICS, "1 on a witness.", "See --witness.", g.METRICS_PAGE, "See\n.Fl -witness .\n"),
             (g.ALERT_RULES, "for: 30s", "for: 9s", g.METRICS_PAGE, "(critical, after 9s)\n"),
+            (g.SITUATION_TABLE, "stop the clients, and run", "--x or", g.SITUATION_PAGE, "| `--x` or holdfast doctor. |"),
         ):
             with self.subTest(new=new):
                 tree = self.tree(path, old, new)
@@ -449,6 +452,15 @@ class GeneratedPages(unittest.TestCase):
                 tree = self.tree(path, old, new)
                 (complaint,) = g.check(tree.top, fix=True)[0]
                 self.assertIn(expected, complaint)
+
+
+class RejoinAdvice(unittest.TestCase):
+    def test_advice_is_found_across_literals_but_not_in_comments_or_the_table(self) -> None:
+        advice = 'puts("move its data directory "\n     "away");'
+        tree = Tree(**{"src/a.c": advice, "src/b.c": '/* "aside" */', rejoin_advice.TABLE: advice})
+        self.addCleanup(tree.folder.cleanup)
+        (complaint,) = rejoin_advice.check(tree.top)[0]
+        self.assertIn("src/a.c:1:", complaint)
 
 
 if __name__ == "__main__":
