@@ -73,11 +73,11 @@ const struct situation_row SITUATIONS[N_SITUATIONS] = {
     [SITUATION_TAKEN_OVER] = {
         "taken_over", .alarm = "split", .end = OTHER_IS_GONE,
         .sentence = "a newer cluster has taken over from this one, and may accept other writes",
-        .advice = "send all clients to the newer cluster, and save the writes that it lacks from "
+        .advice = "send all clients to the newer cluster, and save the old one's keys with "
                   "`holdfast export --only-endpoints --endpoints={URL}`; then stop all members of "
-                  "the old one, and start them again: they are fenced, and log how to join the "
-                  "newer one; only if the take-over was a mistake, stop the newer cluster "
-                  "instead" },
+                  "the old one, move their data directories aside, and start each with "
+                  "--join={ADDRESS} instead of --peers; only if the take-over was a mistake, stop "
+                  "the newer cluster instead" },
     [SITUATION_SUPERSEDED] = {
         "superseded", .alarm = "split", .end = OTHER_IS_GONE,
         .sentence = "a cluster that was recovered or restored from this one runs at a voter's "

@@ -152,6 +152,7 @@ void node_status(const struct node *node, struct node_status *out)
         .backup_lag_ms = backup_lag_ms(node),
         .backup_end = backup_end_position(node),
     };
+    out->split = situations_raise(out->situations, "split");
     space_status(node, out);
     fetch_status(node, out);
     reports_status(node, out);

@@ -177,7 +177,7 @@ void alarms_of(const struct api *api, const struct node_status *status, struct a
         { "reload_refused", api->is_reload_refused },
         { "auth_open", status->has_identities && !requires_auth },
         { "importing", status->importing },
-        { "split", situations_raise(status->situations, "split") },
+        { "split", status->split },
         { "unknown_entry", status->unknown_entry != 0 },
     };
     static_assert(sizeof all / sizeof all[0] == ALARMS, "ALARMS counts the rows");
