@@ -254,7 +254,7 @@ struct node_status {
     bool importing;                  /* True while an import from etcd is in progress. */
     /* struct node_cluster has the addresses that belong to these. */
     situation_set situations;
-    bool split; /* One of them raises the alarm of that name. */
+    bool split;          /* One of them raises the alarm of that name. */
     bool has_identities; /* True if the state contains any role or token. */
     bool auth_enabled;
     uint64_t wall_ms;

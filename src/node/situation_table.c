@@ -11,12 +11,14 @@
 #define JOIN_FLAG "`--join={JOIN}` instead of --peers"
 #define SAME_BACKUP "restore the same backup there too: holdfast restore FILE, then its flags"
 #define KEEP_EARLIER \
-    "; to keep the earlier cluster, start the restored nodes with their old data directories instead"
+    "; to keep the earlier cluster, start the restored nodes with their old data " \
+    "directories instead"
 #define COMPARE \
-    "; compare `holdfast export --endpoints={OTHER_URL}` with `holdfast export --endpoints={URL}`, " \
-    "and copy what it lacks; only then let the nodes of the other join it"
+    "; compare `holdfast export --endpoints={OTHER_URL}` with `holdfast export " \
+    "--endpoints={URL}`, and copy what it lacks; only then let the nodes of the other join it"
 #define WITHOUT_FOUNDERS \
-    "start the missing members; if they have never run and cannot start now, stop the nodes; on {JOIN} "
+    "start the missing members; if they have never run and cannot start now, stop the nodes; " \
+    "on {JOIN} "
 #define WITHOUT_FOUNDERS_LABEL \
     "if the missing members have never run and cannot start now, stop the running nodes, and run " \
     "on each the command that it logged last; only one may begin without --join"

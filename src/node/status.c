@@ -32,6 +32,7 @@
 #include <node/shared/modes.h>
 #include <node/shared/peers.h>
 #include <node/shared/timeouts.h>
+#include <node/situation.h>
 #include <node/snapshot/defragmenter.h>
 #include <node/snapshot/snapshot_fetch.h>
 #include <node/snapshot/snapshot_send.h>

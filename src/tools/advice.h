@@ -9,6 +9,7 @@ enum { SITUATION_ADVICE_MAX = 16 * 1024 };
 /* The further arguments are members of struct blanks.  The text lasts until the end of the
  * enclosing block. */
 #define ADVICE(situation, ...) \
-    situation_append_advice((char[SITUATION_ADVICE_MAX]){ "" }, SITUATION_ADVICE_MAX, situation, (struct blanks){ __VA_ARGS__ })
+    situation_append_advice((char[SITUATION_ADVICE_MAX]){ "" }, SITUATION_ADVICE_MAX, situation, \
+                            (struct blanks){ __VA_ARGS__ })
 
 #endif

@@ -7,7 +7,9 @@ import sources
 
 TABLE = "src/node/situation_table.c"
 LITERALS = re.compile(r"""/\*.*?\*/|'(?:\\.|[^'\\\n])*'|((?:"(?:\\.|[^"\\\n])*"\s*)+)""", re.S)
-ADVICE = re.compile(r"\baside\b|director(y|ies) away|instead of --peers|--join=|--replace=|--join (and )?--replace|mv -T")
+ADVICE = re.compile(
+    r"\baside\b|director(y|ies) away|instead of --peers|--join=|--replace=|--join (and )?--replace|mv -T"
+)
 # Text that only looks like such advice, by file.
 ALLOWED = {
     "src/server/bootstrap/rejoin_advice.c": "--replace=%s",  # spells the table's commands

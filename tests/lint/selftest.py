@@ -428,7 +428,13 @@ class GeneratedPages(unittest.TestCase):
             (g.METRIC_TABLES, '"reads_total"', '"gets"', g.METRICS_PAGE, ".It Va holdfast_gets Pq counter\n"),
             (g.OTHER_METRICS, "1 on a witness.", "See --witness.", g.METRICS_PAGE, "See\n.Fl -witness .\n"),
             (g.ALERT_RULES, "for: 30s", "for: 9s", g.METRICS_PAGE, "(critical, after 9s)\n"),
-            (g.SITUATION_TABLE, "stop the clients, and run", "--x or", g.SITUATION_PAGE, "| `--x` or holdfast doctor. |"),
+            (
+                g.SITUATION_TABLE,
+                "stop the clients, and run",
+                "--x or",
+                g.SITUATION_PAGE,
+                "| `--x` or holdfast doctor. |",
+            ),
         ):
             with self.subTest(new=new):
                 tree = self.tree(path, old, new)

@@ -12,6 +12,7 @@
 #include <base/os/text_file.h>
 #include <base/panic.h>
 #include <base/slice.h>
+#include <node/situation.h>
 #include <raft/raft.h>
 #include <server/directory/directory_advice.h>
 #include <server/options/options.h>
@@ -20,6 +21,7 @@
 #include <storage/datadir/directory_recover.h>
 #include <storage/datadir/directory_scan.h>
 #include <storage/datadir/handover_request.h>
+#include <tools/advice.h>
 #include <tools/doctor/cluster/doctor_recovery.h>
 #include <tools/doctor/data_end.h>
 #include <tools/recovery/new_cluster.h>
@@ -33,7 +35,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <tools/advice.h>
 #include <unistd.h>
 
 struct dialogue {

@@ -24,6 +24,7 @@
 #include <base/panic.h>
 #include <base/slice.h>
 #include <node/node.h>
+#include <node/situation.h>
 #include <node/space_reserves.h>
 #include <raft/raft.h>
 #include <server/directory/directory_advice.h>
@@ -38,6 +39,7 @@
 #include <storage/datadir/data_directory.h>
 #include <storage/directory_identity.h>
 #include <storage/state_store.h>
+#include <tools/advice.h>
 #include <tools/recovery/new_cluster.h>
 #include <tools/recovery/passed_time.h>
 #include <tools/recovery/restore_running.h>
@@ -53,7 +55,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <tools/advice.h>
 
 struct restore {
     struct backup_source *source;
