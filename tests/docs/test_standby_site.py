@@ -5,8 +5,9 @@ import contextlib
 import pathlib
 import unittest
 
-from support import ram_disk
+from support import advice, ram_disk
 from support.cluster import HANG_S, Node, ask, main, wait_for
+from support.commands import run
 from support.follower import Follower, exported
 from support.guides import blocks
 from support.load import Load, read_all
@@ -126,6 +127,11 @@ class StandbySite(unittest.TestCase):
             stable_ms = self.first[0].status()["uptime_ms"] + STABLE_MS
             wait_for("its leader is stable", lambda: self.first[0].status()["uptime_ms"] > stable_ms)
         wait_for("both sites raise the alarm", lambda: all(map(has_split, sites.nodes)))
+        found = run("doctor", f"--endpoints={self.first[0].url},{standby.url}").stdout
+        self.assertIn("send all clients to the newer one, which has taken over", found)
+        finding = next(line for line in found.splitlines() if "has taken over from this one" in line)
+        self.assertIn('"first"', advice.paste(*advice.quoted(finding)).stdout)
+        self.assertIn(f"--join={standby.status()['raft_addr']} ", finding)
         backup.stop()  # A backup looks for other clusters when it starts, and then only now and then.
         backup = self.enterContext(Follower(backup.folder, [*self.first, standby])).wait_following()
 

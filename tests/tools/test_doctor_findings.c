@@ -964,3 +964,20 @@ LOOP_TEST(of_two_serving_clusters_doctor_prefers_only_one_that_has_taken_over, 0
     ck_assert_uint_eq(count_text("to the newer one, which has taken over; compare"), _i == 1);
     ck_assert_uint_eq(count_text("the newer one after a deliberate switch, or the old"), _i == 0);
 }
+
+TEST(a_copy_is_no_successor_even_if_production_has_no_leader)
+{
+    static struct observed_cluster copy;
+    strcpy(cluster.id, "c");
+    cluster.from_leader = false;
+    cluster.nodes[0].leader[0] = cluster.nodes[1].leader[0] = '\0';
+    strcpy(cluster.nodes[2].cluster, "copy");
+    cluster.nodes[2].lineage = (struct lineage){ .founded_ms = 1, .purpose = PURPOSE_COPY };
+    copy = cluster;
+    strcpy(copy.id, "copy");
+    copy.n_members = 1;
+    ck_assert(doctor_is_better_cluster(&cluster, &copy));
+    doctor_diagnose(&report, &copy);
+    fflush(report.out);
+    ck_assert_uint_eq(count_text("still belongs to the old cluster"), 0);
+}

@@ -120,8 +120,7 @@ void split_on_refused(struct node *node, raft_id by, const struct refusal *refus
     const struct other_cluster *known = split_other_cluster(node);
     if (known == NULL || !known->is_newer)
         node->evidence.is_take_over = false;
-    /* Only a take-over counts at a learner's address. */
-    node->evidence.is_take_over |= !configs_is_voter(node, by);
+    node->evidence.is_take_over |= refusal->lineage.purpose == PURPOSE_TAKE_OVER;
     note_other(node, peer->raft_addr, true);
     /* Anyone can relay a port to a copy elsewhere, but cannot change the address that the copy
      * names as its own. */

@@ -209,6 +209,7 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
      * own origin. */
     if (!lineage_parse(lineage, &out->lineage))
         out->lineage = (struct lineage){ .origin = strtoull(out->cluster, NULL, 16) };
+    out->lineage.purpose = recovery_purpose_of(tree_text_or_empty(json, "purpose"));
     tree_copy_text(json, "state", out->state, sizeof out->state);
     tree_copy_text(json, "leader", out->leader, sizeof out->leader);
     tree_copy_text(json, "digest", out->digest, sizeof out->digest);

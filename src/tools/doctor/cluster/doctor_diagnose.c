@@ -198,7 +198,8 @@ static unsigned weight(const struct observed_cluster *cluster, const struct obse
         LEADS_OTHER_MEMBERS = 1 << 19,
         NEWER_AND_FORMED = 1 << 20,
     };
-    bool is_newer = lineage_supersedes(lineage_of(cluster), lineage_of(other));
+    bool is_newer = lineage_of(cluster).purpose != PURPOSE_COPY &&
+                    lineage_supersedes(lineage_of(cluster), lineage_of(other));
     bool has_formed = !is_bootstrapping(cluster);
     unsigned score = cluster->n_members;
     for (uint32_t i = 0; i < cluster->n_nodes; i++)
@@ -495,7 +496,8 @@ static const struct observed_node *successor_of(const struct observed_cluster *c
 {
     for (const struct observed_node *n = cluster->nodes; n != cluster->nodes + cluster->n_nodes;
          n++)
-        if (n->responds && !n->bootstrapping && lineage_supersedes(n->lineage, node->lineage))
+        if (n->responds && !n->bootstrapping && n->lineage.purpose != PURPOSE_COPY &&
+            lineage_supersedes(n->lineage, node->lineage))
             return n;
     return NULL;
 }
