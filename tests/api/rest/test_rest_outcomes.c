@@ -291,6 +291,8 @@ TEST(there_is_no_redirect_on_the_leader_or_without_one)
 static void expect_divergence(enum state_divergence divergence, const char *wanted)
 {
     node->status.divergence = divergence;
+    node->status.situations =
+        situations_of(&(struct identity_evidence){ .divergence = divergence });
     node->status.digest = 0xabc;
     const struct rest_response *response = rest_get(&rest, "/status");
     char *alarms = cJSON_PrintUnformatted(rest_member(response, "alarms"));
