@@ -13,6 +13,9 @@
 #define KEEP_EARLIER \
     "; to keep the earlier cluster, start the restored nodes with their old data " \
     "directories instead"
+#define RESUME_ONE \
+    "stop one member of the old one, run holdfast resume with its flags, and start it again, so " \
+    "that fencing tokens keep growing"
 #define COMPARE \
     "; compare `holdfast export --endpoints={OTHER_URL}` with `holdfast export " \
     "--endpoints={URL}`, and copy what it lacks; only then let the nodes of the other join it"
@@ -36,8 +39,8 @@ const struct situation_row SITUATIONS[N_SITUATIONS] = {
                   "aside, and start it with --join={ADDRESS} instead of --peers; to go back to the "
                   "old cluster, which lacks the newer one's writes, stop all nodes of the newer "
                   "one and move their data directories aside, then stop each fenced node, run "
-                  "holdfast resume with its flags, and start it again; each fenced node's log has "
-                  "both commands",
+                  "holdfast resume with its flags, and start it again, before or with any other "
+                  "stopped members; each fenced node's log has both commands",
         .commands = {
             { "to set this node's data aside and join the newer cluster, stop it and run this",
               DATA_ASIDE, START_JOIN },
@@ -79,14 +82,16 @@ const struct situation_row SITUATIONS[N_SITUATIONS] = {
                   "`holdfast export --only-endpoints --endpoints={URL}`; then stop all members of "
                   "the old one, move their data directories aside, and start each with "
                   "--join={ADDRESS} instead of --peers; only if the take-over was a mistake, stop "
-                  "the newer cluster instead" },
+                  "the newer cluster instead, and move its data aside, which gives up its writes; "
+                  "then " RESUME_ONE },
     [SITUATION_SUPERSEDED] = {
         "superseded", .alarm = "split", .end = OTHER_IS_GONE,
         .sentence = "a cluster that was recovered or restored from this one runs at a voter's "
                     "address, and may accept other writes",
-        .advice = "send all clients to one of them; to keep the old one, stop the node at "
-                  "{ADDRESS}, and run `holdfast member remove {ADDRESS} --endpoints={URL}`; to "
-                  "keep the newer one, stop all members of the old one, and join them to it" },
+        .advice = "send all clients to one of them; to keep the old one, which gives up the newer "
+                  "one's writes, stop the node at {ADDRESS}, run `holdfast member remove {ADDRESS} "
+                  "--endpoints={URL}`, then " RESUME_ONE "; to keep the newer one, stop all "
+                  "members of the old one, and join them to it" },
     [SITUATION_SURVIVOR] = {
         "survivor", .alarm = "split", .end = SECOND_IS_GONE,
         .sentence = "another cluster serves at a voter's address, without this node's data",

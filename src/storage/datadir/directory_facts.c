@@ -76,6 +76,10 @@ static bool on_log_row(void *arg, struct slice key, struct slice text)
         facts->removal = removal_parse(cause);
     } else if (is(key, SUPERSEDED_ROW)) {
         text_copy(facts->fenced_by, sizeof facts->fenced_by, text);
+    } else if (is(key, REVISION_FLOOR_ROW)) {
+        if (!text_read_number(text, &facts->revision_floor) ||
+            facts->revision_floor > JUMP_REVISION_MAX)
+            facts->revision_floor = 0;
     } else if (is(key, "cluster")) {
         text_copy(rows->cluster, sizeof rows->cluster, text);
     } else if (is(key, BACKUP_END_ROW)) {

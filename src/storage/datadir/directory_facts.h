@@ -21,6 +21,7 @@ struct stored_log {
     enum removal removal;
     /* Where the node has met a newer copy of its cluster, or "" if it is not fenced. */
     char fenced_by[ADDRESS_MAX + 1];
+    uint64_t revision_floor; /* REVISION_FLOOR_ROW */
     /* BACKUP_END_ROW, unless it dates from before a recovery. */
     struct raft_position backup_end;
     struct address_list peers; /* The other members, as node/health/repair.c has saved them. */

@@ -1,8 +1,9 @@
-/* resume.c - `holdfast resume` lets a fenced node take part in its old cluster again.
+/* resume.c - `holdfast resume` takes a node back to its old cluster, after a newer one has served.
  *
- * The fence (src/node/identity/split.h) is stored in the row SUPERSEDED_ROW of the node's log, and
- * in a file (fence_file.h).  This command deletes both.  It also leaves a floor for the cluster's
- * revision, above those of the abandoned cluster (src/node/requests/writes/revision_floor.h). */
+ * It leaves a floor for the cluster's revision, above those of the abandoned cluster
+ * (src/node/requests/writes/revision_floor.h).  It does so on any node, because the old members may
+ * never have met the newer cluster.  It also deletes a fence (src/node/identity/split.h), which is
+ * stored in the row SUPERSEDED_ROW of the node's log, and in a file (fence_file.h). */
 #include <base/arithmetic.h>
 #include <base/config/command_line.h>
 #include <base/err.h>
@@ -51,7 +52,6 @@ static void write_rows(struct log_store *log, uint64_t floor)
     log->ops->submit(log, job);
 }
 
-/* `floor` is 0 for a node that is not fenced. */
 static enum err end_fence(const struct options *options, const char *path, uint64_t floor,
                           struct error_text *why)
 {
@@ -65,8 +65,7 @@ static enum err end_fence(const struct options *options, const char *path, uint6
     if (err == OK)
         err = log_lmdb_open(directory, &storage, &log, why);
     if (err == OK) {
-        if (floor != 0)
-            write_rows(log, floor);
+        write_rows(log, floor);
         log->ops->close(log);
         err = fence_file_remove(path, why);
     }
@@ -91,6 +90,20 @@ static enum err overrule_fence(const char *path, struct error_text *why)
     return err;
 }
 
+static void print_steps(const struct stored_log *stored, bool is_damaged)
+{
+    puts("resumed: first stop all nodes of the newer cluster, and move their data directories "
+         "aside.\nWith that data, they would serve as a second cluster.");
+    if (stored->fenced_by[0] != '\0')
+        printf("This node is no longer fenced by the one at %s.\n", stored->fenced_by);
+    puts(is_damaged
+             ? "Then run holdfast recover, with any --min-revision, because this node is damaged."
+             : "Then start this node with its previous flags, before or with any other stopped "
+               "members.");
+    puts("It lacks the newer cluster's writes.  The revision jumps ahead and the history ends,\n"
+         "so that fencing tokens keep growing, and watchers list their keys again.");
+}
+
 static int run(const struct options *options, uint64_t min_revision)
 {
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2];
@@ -102,10 +115,10 @@ static int run(const struct options *options, uint64_t min_revision)
         directory_log_facts(path, &stored);
     bool is_fenced = stored.fenced_by[0] != '\0';
     uint64_t floor = 0;
-    if (is_fenced && !choose_floor(path, min_revision, &floor))
+    if (err == OK && !choose_floor(path, min_revision, &floor))
         return EXIT_STATUS_USAGE;
     if (err == OK)
-        err = end_fence(options, path, floor, &why);
+        err = end_fence(options, path, max_u64(floor, stored.revision_floor), &why);
     /* A log that has lost its row `format` looks foreign. */
     bool is_damaged = err == ERR_CORRUPT || err == ERR_FOREIGN;
     if (is_fenced && is_damaged)
@@ -116,19 +129,7 @@ static int run(const struct options *options, uint64_t min_revision)
     if (err != OK)
         return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s",
                             why.text);
-    if (!is_fenced)
-        puts("nothing to do: this node is not fenced");
-    else
-        printf(
-            "resumed: this node is no longer fenced.  First stop all nodes of the newer cluster,\n"
-            "including the one at %s, and move their data directories aside.\n"
-            "With that data, they would serve as a second cluster.\n"
-            "Then %s.\n"
-            "It lacks the newer cluster's writes.  The revision jumps ahead and the history ends,\n"
-            "so that fencing tokens keep growing, and watchers list their keys again.\n",
-            stored.fenced_by,
-            is_damaged ? "run holdfast recover, because this node is damaged"
-                       : "start this node with its previous flags");
+    print_steps(&stored, is_damaged);
     return EXIT_STATUS_OK;
 }
 
@@ -137,10 +138,11 @@ int resume_command(int argc, char **argv)
     static const struct usage usage = {
         .arguments = "",
         .summary =
-            "lets a fenced node vote and serve in its old cluster again\n\n"
-            "A node is fenced when it finds a newer copy of its cluster, made by holdfast\n"
-            "recover or restore.  First stop that copy, and this node.  Give the flags with\n"
-            "which it was started; --data-dir and --id identify it.  See holdfast(1).",
+            "goes back to a node's old cluster, and ends the node's fence\n\n"
+            "Use it to give up a newer cluster that holdfast recover or restore has made.  The\n"
+            "revision jumps ahead, so that fencing tokens keep growing, even if the node is not\n"
+            "fenced.  First stop the newer cluster, and this node.  Give the flags with which\n"
+            "it was started; --data-dir and --id identify it.  See holdfast(1).",
         .exit_status = "0 done, 2 wrong usage or another failure, 65 the data directory is damaged",
         .flags = options_table,
         .groups = OPTION_RECOVER,

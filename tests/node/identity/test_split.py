@@ -87,7 +87,7 @@ class Split(unittest.TestCase):
 
             resume = advice.logged(witness)[-1]
             self.assertRegex(advice.paste(resume).stdout, f"(?s)^resumed: .*{survivor.raft_addr}")
-            self.assertRegex(advice.paste(resume).stdout, "^nothing to do")
+            self.assertRegex(advice.paste(resume).stdout, "^resumed")
             witness.start()
             self.assertEqual(ask(lost, "GET", "/kv/only").json()["value"], "here")
 

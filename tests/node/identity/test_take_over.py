@@ -82,6 +82,15 @@ class TakeOver(unittest.TestCase):
         wait_for("it answers", self.voter.start().status)
         self.assertEqual(ask(self.voter, "PUT", "/kv/once", {"value": "2"}).json()["revision"], revision + 1)
 
+    def test_resume_raises_the_tokens_of_a_running_cluster_that_was_never_fenced(self):
+        before = token(self.voter.start())
+        highest = 99_000_000_000_000
+        for flags in [], [f"--min-revision={highest}"], []:
+            self.assertRegex(output_of("resume", *flags, *self.learner.flags()), "^resumed")
+        self.learner.start()
+        wait_for("the revision jumps", lambda: self.voter.status()["revision"] > before + 1000)
+        self.assertGreater(token(self.voter), highest)
+
 
 class GoingBack(unittest.TestCase):
     def test_the_first_token_is_higher_even_if_the_leader_was_never_fenced(self):
