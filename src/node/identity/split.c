@@ -8,6 +8,7 @@
 #include <base/log.h>
 #include <base/slice.h>
 #include <node/log/log_writer.h>
+#include <node/requests/writes/revision_floor.h>
 #include <node/shared/configs.h>
 #include <node/shared/peers.h>
 #include <node/shared/timeouts.h>
@@ -204,6 +205,7 @@ static bool does_majority_serve(const struct node *node)
 static void review_fence(struct node *node)
 {
     if (has_voter_returned(node)) {
+        revision_floor_raise(node); /* First, so that no crash ends the fence without a floor. */
         end_fence(node, "a member of its own cluster answers at that address again");
         node->split->newer_addr[0] = '\0';
         node->evidence.lacks_lasting_leader = false;
@@ -211,7 +213,9 @@ static void review_fence(struct node *node)
         /* Our cluster serves with or without this node, so it does no harm to let the node serve
          * too.  But the node must not vote yet.  If our leader
          * fails, our cluster might stay down, and this node's vote must not revive it alongside the
-         * newer cluster.  split_run decides when the node may vote again. */
+         * newer cluster.  split_run decides when the node may vote again.
+         *
+         * Set no floor: the newer cluster may be the one to stay, and our tokens would pass its. */
         end_fence(node, "a majority of the voters serves without it");
     }
 }

@@ -57,19 +57,18 @@ class TakeOver(unittest.TestCase):
         data = self.learner.data
         shutil.copytree(data, data + ".learner")
         self.assertEqual(self.recover("--take-over").returncode, 0)
-        wait_for("it answers", self.learner.start().status)
+        abandoned = token(self.learner.start())
         wait_fenced(self.voter.start())
         self.learner.stop()
-        os.rename(data, data + ".successor")
+        shutil.rmtree(data)
         os.rename(data + ".learner", data)
         self.learner.start()
         wait_for("the fence ends", lambda: health_code(self.voter) != "fenced")
-        self.assertEqual(ask(self.voter, "PUT", "/kv/back", {"value": "1"}).status, 200)
+        self.assertGreater(token(self.voter), abandoned)
 
         for node in self.learner, self.voter:
             node.stop()
-        shutil.rmtree(data)
-        os.rename(data + ".successor", data)
+        self.assertEqual(self.recover("--take-over").returncode, 0)
         wait_for("it answers", self.learner.start().status)
         wait_fenced(self.voter.start())
         for node in self.learner, self.voter:

@@ -1,11 +1,13 @@
 /* revision_floor.c - loads the floor, and submits the jump to it. */
 #include <node/requests/writes/revision_floor.h>
 
+#include <base/arithmetic.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/slice.h>
+#include <node/log/log_writer.h>
 #include <node/op.h>
 #include <node/requests/writes/pending_writes.h>
 #include <node/requests/writes/writes.h>
@@ -13,10 +15,12 @@
 #include <node/shared/timeouts.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
+#include <statemachine/statemachine_restore.h>
 #include <storage/meta_table.h>
 #include <wire/command/command.h>
 
 #include <inttypes.h>
+#include <stdio.h>
 
 void revision_floor_start(struct node *node)
 {
@@ -27,12 +31,23 @@ void revision_floor_start(struct node *node)
         node->revision_floor = floor;
 }
 
+void revision_floor_raise(struct node *node)
+{
+    const struct jump jump = { statemachine_applied_moment(node->sm),
+                               node->host.wall_ms(node->host.arg), node->revision_floor };
+    enum jump_fault fault;
+    char text[META_TEXT_MAX];
+    node->revision_floor = min_u64(jump_target(&jump, &fault), JUMP_REVISION_MAX);
+    snprintf(text, sizeof text, "%" PRIu64, node->revision_floor);
+    log_writer_save_row(node, REVISION_FLOOR_ROW, text);
+}
+
 static void on_jump_ended(struct op *op)
 {
     struct node *node = op->user;
     node->writes->next_jump_ms = op->err == OK ? 0 : node_now(node) + node->config.heartbeat_ms;
     if (op->err == OK)
-        log_info("the revision has jumped ahead, because a fenced member was resumed",
+        log_info("the revision has jumped ahead, above those of an abandoned newer cluster",
                  "revision=%" PRIu64, statemachine_revision(node->sm));
     internal_op_done(op);
 }
