@@ -398,8 +398,7 @@ static void choose_identity(struct plan *plan)
     if (plan->state_origin != 0)
         lineage.origin = plan->state_origin;
     identity->lineage = lineage_next(lineage, plan->found->last_ms, clock_wall_ms());
-    bool keeps_purpose = plan->request->purpose == PURPOSE_UNSTATED && is_unstarted_recovery(old);
-    identity->lineage.purpose = keeps_purpose ? old->lineage.purpose : plan->request->purpose;
+    identity->lineage.purpose = plan->found->purpose;
     memcpy(identity->incarnation, old->incarnation, INCARNATION_SIZE);
     /* `old` got its incarnation from the log's `meta` table or from the state.  If both are
      * damaged, the id is lost, so choose a new one. */
@@ -652,6 +651,8 @@ enum err data_directory_recover(const char *path, const struct recovery_request 
         err = examine(&plan, scan.incoming, why);
     if (err == OK)
         err = check_cluster(&plan, why);
+    out->purpose =
+        request->purpose != PURPOSE_UNSTATED ? request->purpose : out->identity.lineage.purpose;
     if (err == OK && !out->done &&
         (request->confirm == NULL || request->confirm(request->arg, out)))
         err = write_recovery(&plan, why);

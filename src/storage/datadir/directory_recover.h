@@ -38,6 +38,8 @@ struct recovery {
     bool diverged;
     /* True if the newest configuration that the recovery keeps lists the node without a vote. */
     bool is_learner;
+    /* The new cluster's purpose: that of the request, or else that of the old cluster. */
+    enum recovery_purpose purpose;
     /* True if the directory has already been recovered.  This recovery then changes nothing. */
     bool done;
 };

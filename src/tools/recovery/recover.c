@@ -79,7 +79,7 @@ static void describe(const char *path, const struct recovery *r)
            r->last_term, r->last_ms != 0 ? TIME_TEXT(r->last_ms) : "an unknown time");
 }
 
-static void explain(const struct recovery *r, bool is_copy)
+static void explain(const struct recovery *r)
 {
     if (r->last > r->applied)
         printf("The entries %" PRIu64 " to %" PRIu64
@@ -91,17 +91,19 @@ static void explain(const struct recovery *r, bool is_copy)
         puts("The damaged log may not show all lost entries.\n"
              "Lost entries may have changed access: AUTHENTICATION MAY BE OFF, and revoked tokens\n"
              "and passwords may work again.  Check that before clients can reach the node.");
-    printf("Anything that was acknowledged after entry %" PRIu64 " IS LOST.\n"
-           "If several nodes survive, recover the one whose data ends at the highest term, and of\n"
-           "those at the highest entry.\n\n"
-           "This node will be the only member of a new cluster, which refuses the members of the\n",
-           r->last);
-    puts(is_copy ? "old one.  It stops none of them, so keep their clients away from this node.\n"
-                 : "old one.  Move their data directories aside, and keep them until you have "
-                   "checked the\n"
-                   "result.  An old member without a leader stops serving when it finds this node "
-                   "at its\n"
-                   "old address.\n");
+    if (r->purpose == PURPOSE_COPY)
+        puts("This node will be a copy: the only member of a new cluster, which refuses the members\n"
+             "of the old one.  It stops none of them, so keep their clients away from this node.\n"
+             "To replace the old cluster instead, give --take-over.\n");
+    else
+        printf("Anything that was acknowledged after entry %" PRIu64 " IS LOST.\n"
+               "If several nodes survive, recover the one whose data ends at the highest term, and "
+               "of\nthose at the highest entry.\n\n"
+               "This node will be the only member of a new cluster, which refuses the members of "
+               "the\nold one.  Move their data directories aside, and keep them until you have "
+               "checked the\nresult.  An old member without a leader stops serving when it finds "
+               "this node at its\nold address.\n\n",
+               r->last);
     puts("The revision jumps ahead and the history ends, so that watchers list their keys again.");
 }
 
@@ -129,7 +131,7 @@ static bool ask_confirmation(const struct new_cluster_flags *flags)
 static bool confirm(void *arg, const struct recovery *found)
 {
     struct dialogue *dialogue = arg;
-    const bool is_copy = dialogue->flags->is_copy;
+    const bool is_copy = found->purpose == PURPOSE_COPY;
     if (found->is_learner && !is_copy && !dialogue->flags->takes_over)
         return print_failure(
             "this node is a learner, so its cluster may be intact; nothing was changed\n"
@@ -143,12 +145,12 @@ static bool confirm(void *arg, const struct recovery *found)
     if (!is_copy)
         name_members_to_stop(dialogue->members);
     describe(dialogue->path, found);
-    if (dialogue->has_witness)
+    if (dialogue->has_witness && !is_copy)
         puts(
             "This cluster has a witness, so it may have accepted writes while this node was away.\n"
             "If the witness refuses this node, ACKNOWLEDGED WRITES ARE MISSING here: only the\n"
             "node that it waits for has them.  Start that node instead, if its data is intact.\n");
-    explain(found, is_copy);
+    explain(found);
     if (found->cluster_version != 0 && found->cluster_version < cluster_version_supported())
         printf("\nThe cluster version rises from %" PRIu64 " to %u, so older releases can neither "
                "run nor join\nthe new cluster.  To keep the version, recover with the older "
@@ -162,7 +164,8 @@ static bool confirm(void *arg, const struct recovery *found)
                                   .applied = found->applied,
                                   .revision = found->revision };
     doctor_advise_on_backup(&end, dialogue->backup_end, backup);
-    printf("\nBefore you give up any writes, note that %s\n", backup);
+    if (!is_copy)
+        printf("\nBefore you give up any writes, note that %s\n", backup);
     dialogue->confirmed = ask_confirmation(dialogue->flags);
     return dialogue->confirmed;
 }
@@ -203,17 +206,20 @@ static int fail(enum err err, const char *path, const char *name, const char *me
     return EXIT_STATUS_CORRUPT;
 }
 
-/* Prints an error and returns false if the node is fenced.  Fills *log in any case. */
-static bool check_fence(const char *path, struct stored_log *log)
+/* Prints an error and returns false if the node is fenced.  Fills *log in any case.
+ * A copy stops nobody, but a running node would serve it to the old cluster's clients. */
+static bool check_fence(const char *path, const struct new_cluster_flags *flags,
+                        struct stored_log *log)
 {
     directory_log_facts(path, log);
-    if (log->fenced_by[0] == '\0')
+    if (log->fenced_by[0] == '\0' || (flags->is_copy && !flags->running))
         return true;
     char *aside = server_aside_command(path);
     char *resume = server_tool_command("resume", path);
     print_failure(
         "this node is fenced: it has met a cluster that was recovered or restored from "
         "its own, and a recovery would make a second one; nothing was changed\n"
+        "To read its data, stop it, copy its directory, and recover that copy with --copy.\n"
         "%s",
         ADVICE(SITUATION_RECOVER_FENCED, .aside = aside, .join = log->fenced_by, .resume = resume));
     free(aside);
@@ -271,10 +277,10 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
     server_data_path(options, path, sizeof path);
     struct dialogue dialogue = { .path = path, .flags = flags };
     struct stored_log log;
-    if (flags->running && !(check_fence(path, &log) && pause_node(path)))
+    if (flags->running && !(check_fence(path, flags, &log) && pause_node(path)))
         return EXIT_STATUS_USAGE;
     /* A running node may have been fenced while it was asked. */
-    if (!check_fence(path, &log))
+    if (!check_fence(path, flags, &log))
         return EXIT_STATUS_USAGE;
     struct stored_state state;
     dialogue.backup_end = log.backup_end;
@@ -298,7 +304,7 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
         return EXIT_STATUS_USAGE;
     if (!recovery.done)
         passed_time_print_recovered(path, recovery.last_entry_ms);
-    if (flags->is_copy) {
+    if (recovery.purpose == PURPOSE_COPY) {
         puts("recovered as a copy: start it with an --http-addr that no client of the original "
              "uses");
         return EXIT_STATUS_OK;

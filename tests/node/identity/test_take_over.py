@@ -81,6 +81,22 @@ class TakeOver(unittest.TestCase):
         wait_for("it answers", self.voter.start().status)
         self.assertEqual(ask(self.voter, "PUT", "/kv/once", {"value": "2"}).json()["revision"], revision + 1)
 
+    def test_a_second_recovery_keeps_the_purpose_and_a_fenced_node_can_be_copied(self):
+        self.assertEqual(self.recover("--take-over").returncode, 0)
+        wait_for("it answers", self.learner.start().status)
+        self.learner.stop()
+        self.assertIn("IS LOST", self.recover().stdout)
+        self.learner.start()
+        wait_fenced(self.voter.start())
+        self.voter.stop()
+        for flags in ["--copy"], []:
+            printed = output_of("recover", "--yes", *flags, *self.voter.flags())
+            self.assertIn("recovered as a copy", printed)
+            self.assertNotRegex(printed, "IS LOST|STOP ALL|give up")
+            self.assertEqual(wait_for("it answers", self.voter.start().status)["purpose"], "copy")
+            self.assertEqual(ask(self.voter, "PUT", "/kv/copy", {"value": "1"}).status, 200)
+            self.voter.stop()
+
     def test_resume_raises_the_tokens_of_a_running_cluster_that_was_never_fenced(self):
         before = token(self.voter.start())
         highest = 99_000_000_000_000
