@@ -7,7 +7,7 @@
  *
  * The new cluster often reuses the addresses of the old voters.  An old member then finds the new
  * cluster when it tries to connect to one of those voters.  A learner's address counts too, if the
- * new cluster comes from `recover --take-over`.  No address counts after `recover --copy`.
+ * new cluster was made with `--take-over`.  No address counts after `recover --copy`.
  *
  * That old member raises an alarm, and follows the first rule that applies.  T is the longest time
  * that an election may take.

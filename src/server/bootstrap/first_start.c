@@ -235,7 +235,9 @@ static bool find_identity(struct process *process, bool *must_bootstrap, enum er
         memcpy(process->stored_raft_addr, identity->raft_addr, sizeof identity->raft_addr);
         process->has_same_raft_addr = strcmp(identity->raft_addr, options->raft_addr) == 0;
         process->may_move = options->join.n > 0 || discovers;
-        if (options->join.n == 0 || identity->recovered_at != 0)
+        bool has_taken_over =
+            identity->lineage.purpose == PURPOSE_TAKE_OVER && !server_has_joined(identity);
+        if (options->join.n == 0 || identity->recovered_at != 0 || has_taken_over)
             use_stored_members(process);
         return true;
     }

@@ -224,6 +224,7 @@ void server_warn_if_alone(const struct process *process)
         if (strcmp(asked->at[i - 1], options->raft_addr) != 0)
             other = asked->at[i - 1];
     bool began_alone = !server_has_joined(identity) && identity->recovered_at == 0 &&
+                       identity->lineage.purpose != PURPOSE_TAKE_OVER &&
                        strchr(identity->members, ',') == NULL;
     if (other != NULL && began_alone && node_members(process->node, members) <= 1)
         server_advise(process, SITUATION_ALONE, other);

@@ -35,7 +35,7 @@ static const struct flag extra_flags[] = {
       flag_true, AT(running), .groups = FOR_RESTORE },
     { "take-over", NULL,
       "replace the old cluster: fence its members, even from a learner's address", flag_true,
-      AT(takes_over), .groups = FOR_RECOVER },
+      AT(takes_over), .groups = FOR_RESTORE | FOR_RECOVER },
     { "copy", NULL, "make a copy for a test, which fences nobody", flag_true, AT(is_copy),
       .groups = FOR_RECOVER },
     { "yes", NULL, "do not ask for confirmation", flag_true, AT(yes), .groups = FOR_RECOVER },

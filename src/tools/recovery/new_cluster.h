@@ -22,7 +22,7 @@ struct new_cluster_flags {
     /* True if --running was given.  The command then asks a running node to close its data
      * directory, and to pause until the command exits. */
     bool running;
-    bool takes_over, is_copy; /* --take-over and --copy, which only recover has. */
+    bool takes_over, is_copy; /* --take-over and --copy.  Only recover has the second. */
     bool yes;                 /* True if recover should not ask for confirmation. */
 };
 

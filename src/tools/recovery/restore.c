@@ -62,6 +62,7 @@ struct restore {
     const char *at;        /* The value of --at, or NULL. */
     uint64_t run;          /* The value of --run, or 0. */
     uint64_t min_revision; /* The value of --min-revision, or 0. */
+    bool takes_over;       /* True with --take-over. */
     /* The state machine that applies the backup's log entries, or NULL. */
     struct statemachine *replay_sm;
     /* The state machine that then prepares the state for the new cluster, or NULL. */
@@ -93,6 +94,7 @@ static void choose_identity(struct restore *restore, const struct statemachine *
     statemachine_configuration(sm, &restore->old_members, &unused);
     identity->lineage = lineage_next((struct lineage){ .origin = source->file.origin },
                                      source->newest.time_ms, clock_wall_ms());
+    identity->lineage.purpose = restore->takes_over ? PURPOSE_TAKE_OVER : PURPOSE_UNSTATED;
     /* `data_hash` goes into the new cluster's id, so that restores of different data get different
      * ids.  For a single backup file, the file's checksum identifies the data. */
     uint64_t data_hash = source->file.info.checksum;
@@ -188,6 +190,8 @@ static void print_steps_for_members(const struct restore *restore)
         printf(", with --run=%" PRIu64, restore->run);
     if (restore->min_revision != 0)
         printf(", with --min-revision=%" PRIu64, restore->min_revision);
+    if (restore->takes_over)
+        fputs(", with --take-over", stdout);
     puts(", then start each with its flags.\n"
          "A witness needs no file, only an empty data directory.");
 }
@@ -239,7 +243,9 @@ static void print_restored(const struct restore *restore, const char *path)
     passed_time_print(restore->passed);
     print_version(statemachine_version(restore->sm));
     print_tokens(restore->sm);
-    if (!restore->is_beside_node)
+    if (restore->takes_over)
+        puts("First stop all members of the old cluster, or make sure that they are down.");
+    else if (!restore->is_beside_node)
         puts("Unless this is a test copy, first stop all members of the old cluster.");
     if (config->n_members > 1)
         print_steps_for_members(restore);
@@ -322,9 +328,15 @@ static int create_directory(const char *path, const struct options *options,
 
 /* ---- Checking the flags, and running the command */
 
-static int check_options(const struct options *options)
+static int check_options(const struct options *options, bool takes_over)
 {
-    if (options->join.n > 0 || options->discover.kind != DISCOVER_NONE)
+    if (options->learner && !takes_over)
+        return usage_error(
+            "this node is a learner, so its cluster may be intact; nothing was changed\n"
+            "To replace that cluster by this node alone, and fence its members, run the command "
+            "again with --take-over.\nOtherwise drop learner, join and discover from its options, "
+            "here and when you start it.");
+    if (!options->learner && (options->join.n > 0 || options->discover.kind != DISCOVER_NONE))
         return usage_error(
             "restore creates a new cluster: name its nodes with --peers; others --join "
             "or --discover it later, without restore%s",
@@ -389,7 +401,7 @@ static int refuse_folder(const struct options *options, const char *folder,
     text_shell_word(stderr, " --id=", slice_text(options->id), false);
     if (restore->min_revision != 0)
         fprintf(stderr, " --min-revision=%" PRIu64, restore->min_revision);
-    fputc('\n', stderr);
+    fputs(restore->takes_over ? " --take-over\n" : "\n", stderr);
     return EXIT_STATUS_USAGE;
 }
 
@@ -422,13 +434,13 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
 {
     static struct node_config config;
     struct restore restore = { source, &config, flags->at, flags->run,
-                               .min_revision = flags->min_revision };
+                               .min_revision = flags->min_revision, .takes_over = flags->takes_over };
     struct restore_announcement announcement;
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2];
     struct error_text why, message;
     if (flags->running)
         return run_beside_node(options, backup, &restore);
-    int status = check_options(options);
+    int status = check_options(options, flags->takes_over);
     if (status != EXIT_STATUS_OK)
         return status;
     if (!server_first_members(options, &config, &why))

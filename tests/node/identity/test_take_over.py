@@ -97,6 +97,22 @@ class TakeOver(unittest.TestCase):
             self.assertEqual(ask(self.voter, "PUT", "/kv/copy", {"value": "1"}).status, 200)
             self.voter.stop()
 
+    def test_a_restored_learner_takes_over_with_its_usual_flags(self):
+        file = os.path.join(self.cluster.directory, "backup")
+        old_token = token(self.voter.start())
+        output_of("backup", file, f"--endpoints={self.voter.url}")
+        self.voter.stop()
+        shutil.rmtree(self.learner.data)
+        refused = run("restore", file, *self.learner.flags())
+        self.assertEqual(refused.returncode, 2)
+        self.assertIn("again with --take-over", refused.stderr)
+        output_of("restore", file, "--take-over", *self.learner.flags())
+        self.assertGreater(token(self.learner.start()), old_token + 1000)
+        self.assertNotIn("ignores --join", self.learner.log())
+        wait_fenced(self.voter.start())
+        self.learner.stop()
+        self.assertGreater(token(self.learner.start()), old_token + 1000)
+
     def test_resume_raises_the_tokens_of_a_running_cluster_that_was_never_fenced(self):
         before = token(self.voter.start())
         highest = 99_000_000_000_000
