@@ -3,6 +3,7 @@
  *
  * data_directory_recover does the work on the files.  This file explains to the operator what will
  * be lost, and asks for confirmation before anything is changed. */
+#include <base/arithmetic.h>
 #include <base/config/command_line.h>
 #include <base/config/when.h>
 #include <base/encoding/text.h>
@@ -289,9 +290,11 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
     dialogue.timeline = state.timeline;
     if (!flags->running)
         server_stored_members(path, dialogue.members);
+    /* `holdfast resume` may have left a floor, which the new log will not have. */
+    const uint64_t min_revision = max_u64(flags->min_revision, log.revision_floor);
     const struct recovery_request request = { .name = options->id,
                                               .raft_addr = options->raft_addr,
-                                              .min_revision = flags->min_revision,
+                                              .min_revision = min_revision,
                                               .purpose = purpose_of(flags),
                                               .from_cluster = from_cluster,
                                               .checks = &statemachine_checks,

@@ -130,6 +130,10 @@ static int run(const struct options *options, uint64_t min_revision)
         return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s",
                             why.text);
     print_steps(&stored, is_damaged);
+    if (min_revision == 0)
+        printf("If %s was made with --min-revision, run this again with that flag,\n"
+               "above the newer cluster's last revision.\n",
+               stored.is_witness ? "this witness's cluster or the newer one" : "the newer cluster");
     return EXIT_STATUS_OK;
 }
 

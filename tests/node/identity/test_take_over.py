@@ -122,6 +122,12 @@ class TakeOver(unittest.TestCase):
         wait_for("the revision jumps", lambda: self.voter.status()["revision"] > before + 1000)
         self.assertGreater(token(self.voter), highest)
 
+    def test_recover_keeps_the_minimum_revision_of_resume(self):
+        highest = 99_000_000_000_000
+        output_of("resume", f"--min-revision={highest}", *self.voter.flags())
+        output_of("recover", "--yes", *self.voter.flags())
+        self.assertGreater(token(self.voter.start()), highest)
+
 
 class GoingBack(unittest.TestCase):
     def test_the_first_token_is_higher_even_if_the_leader_was_never_fenced(self):
@@ -135,7 +141,7 @@ class GoingBack(unittest.TestCase):
             wait_fenced(witness.start())
             for node in survivor, witness:
                 node.stop()
-            output_of("resume", *witness.flags())
+            self.assertRegex(output_of("resume", *witness.flags()), "witness's cluster .* --min-revision")
             witness.start()
             self.assertGreater(token(lost.start()), abandoned)
 
