@@ -24,6 +24,7 @@
 #include <server/supervisor.h>
 #include <storage/directory_identity.h>
 #include <trace/trace_settings.h>
+#include <wire/node_identity.h>
 
 #include <inttypes.h>
 #include <stdio.h>

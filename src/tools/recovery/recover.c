@@ -93,7 +93,8 @@ static void explain(const struct recovery *r)
              "Lost entries may have changed access: AUTHENTICATION MAY BE OFF, and revoked tokens\n"
              "and passwords may work again.  Check that before clients can reach the node.");
     if (r->purpose == PURPOSE_COPY)
-        puts("This node will be a copy: the only member of a new cluster, which refuses the members\n"
+        puts("This node will be a copy: the only member of a new cluster, which refuses the "
+             "members\n"
              "of the old one.  It stops none of them, so keep their clients away from this node.\n"
              "To replace the old cluster instead, give --take-over.\n");
     else

@@ -433,8 +433,12 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
                struct backup_source *source)
 {
     static struct node_config config;
-    struct restore restore = { source, &config, flags->at, flags->run,
-                               .min_revision = flags->min_revision, .takes_over = flags->takes_over };
+    struct restore restore = { source,
+                               &config,
+                               flags->at,
+                               flags->run,
+                               .min_revision = flags->min_revision,
+                               .takes_over = flags->takes_over };
     struct restore_announcement announcement;
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2];
     struct error_text why, message;
