@@ -8,17 +8,19 @@
 #include <base/log.h>
 #include <base/slice.h>
 #include <node/log/log_writer.h>
-#include <node/requests/writes/revision_floor.h>
 #include <node/shared/configs.h>
 #include <node/shared/peers.h>
 #include <node/shared/timeouts.h>
+#include <statemachine/statemachine.h>
 #include <statemachine/statemachine_members.h>
+#include <statemachine/statemachine_restore.h>
 #include <storage/directory_identity.h>
 #include <storage/meta_table.h>
 #include <wire/command/command.h>
 #include <wire/configuration.h>
 #include <wire/node_identity.h>
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -202,10 +204,22 @@ static bool does_majority_serve(const struct node *node)
     return serving > configs_voters(configs_current(node)) / 2;
 }
 
+/* Does what `holdfast resume` does for the fencing tokens (requests/writes/revision_floor.h). */
+static void raise_floor(struct node *node)
+{
+    const struct jump jump = { statemachine_applied_moment(node->sm),
+                               node->host.wall_ms(node->host.arg), node->revision_floor };
+    enum jump_fault fault;
+    char text[META_TEXT_MAX];
+    node->revision_floor = min_u64(jump_target(&jump, &fault), JUMP_REVISION_MAX);
+    snprintf(text, sizeof text, "%" PRIu64, node->revision_floor);
+    log_writer_save_row(node, REVISION_FLOOR_ROW, text);
+}
+
 static void review_fence(struct node *node)
 {
     if (has_voter_returned(node)) {
-        revision_floor_raise(node); /* First, so that no crash ends the fence without a floor. */
+        raise_floor(node); /* First, so that no crash ends the fence without a floor. */
         end_fence(node, "a member of its own cluster answers at that address again");
         node->split->newer_addr[0] = '\0';
         node->evidence.lacks_lasting_leader = false;

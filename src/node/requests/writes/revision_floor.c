@@ -1,13 +1,11 @@
 /* revision_floor.c - loads the floor, and submits the jump to it. */
 #include <node/requests/writes/revision_floor.h>
 
-#include <base/arithmetic.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/slice.h>
-#include <node/log/log_writer.h>
 #include <node/op.h>
 #include <node/requests/writes/pending_writes.h>
 #include <node/requests/writes/writes.h>
@@ -15,12 +13,10 @@
 #include <node/shared/timeouts.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
-#include <statemachine/statemachine_restore.h>
 #include <storage/meta_table.h>
 #include <wire/command/command.h>
 
 #include <inttypes.h>
-#include <stdio.h>
 
 void revision_floor_start(struct node *node)
 {
@@ -29,17 +25,6 @@ void revision_floor_start(struct node *node)
     if (node->log->ops->meta_get(node->log, REVISION_FLOOR_ROW, text) == OK &&
         text_read_number(slice_text(text), &floor) && floor <= JUMP_REVISION_MAX)
         node->revision_floor = floor;
-}
-
-void revision_floor_raise(struct node *node)
-{
-    const struct jump jump = { statemachine_applied_moment(node->sm),
-                               node->host.wall_ms(node->host.arg), node->revision_floor };
-    enum jump_fault fault;
-    char text[META_TEXT_MAX];
-    node->revision_floor = min_u64(jump_target(&jump, &fault), JUMP_REVISION_MAX);
-    snprintf(text, sizeof text, "%" PRIu64, node->revision_floor);
-    log_writer_save_row(node, REVISION_FLOOR_ROW, text);
 }
 
 static void on_jump_ended(struct op *op)

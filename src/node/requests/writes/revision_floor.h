@@ -15,8 +15,6 @@
 
 /* Reads the floor from the log. */
 void revision_floor_start(struct node *node);
-/* Raises the floor as `resume` does, and starts to save it. */
-void revision_floor_raise(struct node *node);
 /* On a leader below the floor, submits the jump. */
 void revision_floor_run(struct node *node);
 
