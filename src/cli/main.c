@@ -70,7 +70,7 @@ static const struct subcommand commands[] = {
     { "restore", "create the data directory of a new cluster from a backup", restore_command },
     { "recover", "turn a stopped node into a new cluster after the majority is lost",
       recover_command },
-    { "resume", "let a node serve again after it has found a newer copy of its cluster",
+    { "resume", "go back to the old cluster after a recovery or restore, and end a fence",
       resume_command },
     { "etcd-import", "copy the keys, leases and users of etcd into an empty cluster",
       etcd_import_command },
