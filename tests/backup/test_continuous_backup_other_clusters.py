@@ -162,6 +162,24 @@ class OtherClusters(BackupTest):
         follower.wait_saved(put(successor, "after"))
         self.assertEqual((len(follower.runs()), set(saved(self.folder))), (2, {b"real", b"after"}))
 
+    def test_the_backup_waits_for_its_cluster_while_the_replaced_one_or_an_empty_one_serves(self):
+        node = self.start(1)
+        self.follow().stop()
+        successor = self.recover_copy(node, "--take-over")
+        with Follower(self.folder, [node, successor]) as follower:
+            follower.wait_saved(put(successor, "after"))
+            successor.kill()
+            self.cluster.start().wait_ready()
+            follower.prints("holdfast: an older or unrelated cluster serves, .*")
+        with Follower(self.folder, [node]) as follower:
+            follower.prints("holdfast: an older or unrelated cluster serves, .*")
+        lose_everything(self.cluster)
+        self.cluster.start().wait_ready()
+        follower = self.enterContext(Follower(self.folder, [node, successor]))
+        follower.prints("holdfast: an older or unrelated cluster serves, .*")
+        follower.wait_saved(put(successor.cluster.start().wait_ready(), "later"))
+        self.assertEqual((len(follower.runs()), set(saved(self.folder))), (2, {b"after", b"later"}))
+
 
 if __name__ == "__main__":
     main()

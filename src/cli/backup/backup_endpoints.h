@@ -1,8 +1,9 @@
 /* backup_endpoints.h - finds out which clusters run at the endpoints of a continuous backup.
  *
  * A restored cluster at an endpoint looks the same as a test copy there.  So when its cluster is
- * gone, the backup follows whichever serves.  These functions show that a cluster is not gone.
- * Only a cluster from `holdfast recover --take-over` or `--copy` says what it is.
+ * gone, the backup follows whichever serves, unless that is behind its run.  These functions show
+ * that a cluster is not gone.  Only a cluster from `holdfast recover --take-over` or `--copy` says
+ * what it is.
  *
  * Each asks the endpoints for their /status, and waits up to `timeout_ms` for each.  If it returns
  * true, `out` has the URL of the endpoint that it has found. */

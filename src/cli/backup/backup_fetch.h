@@ -29,6 +29,7 @@ enum fetch_outcome {
     FETCH_OTHER_LOG, /* The cluster is another one, or its log contradicts the saved one. */
     FETCH_STRAY,     /* Another cluster serves, but the saved one still answers at an endpoint. */
     FETCH_COPY,      /* Only another cluster serves, which says that it is a test copy. */
+    FETCH_LOWER,     /* Another cluster serves, but is behind the run.  The caller decides that. */
     FETCH_DROPPED,   /* A node has dropped the wanted entries, and none has supplied them. */
     FETCH_OK,
 };

@@ -77,6 +77,7 @@ struct backup_loop {
     struct fetcher fetcher;
     struct connect_retry retry;
     enum fetch_outcome outcome; /* Of the last fetch. */
+    unsigned explained;         /* A bit for each outcome since the current wait began. */
     bool has_more;
     uint64_t next_survey_ms, next_search_ms; /* The search is for a cluster that has taken over. */
     /* The time spent in search of dropped entries.  Only a block resets it, so a run that is
@@ -421,9 +422,24 @@ static bool may_begin_run(struct backup_loop *loop, struct log_place cluster, bo
     return false;
 }
 
+/* A recovery, a restore and `resume` make the revision jump.  So a related cluster whose revision
+ * is not above the run's is one that the run's cluster has replaced.  An unrelated one may have
+ * started empty in the place of that, so it must answer at all endpoints. */
+static bool is_behind_run(const struct backup_loop *loop, const struct entry_block *other)
+{
+    char url[HOLDFAST_URL_MAX];
+    const struct segment *head = &loop->writer.head;
+    if (!has_run(loop) || other->end.cluster == head->end.cluster ||
+        other->latest.revision > head->last.revision)
+        return false;
+    return other->end.timeline == head->end.timeline ||
+           backup_endpoints_find_other(loop->session->db, other->end, STATUS_LONG_TIMEOUT_MS, url);
+}
+
 static bool is_waiting(enum fetch_outcome outcome)
 {
-    return outcome == FETCH_FAILED || outcome == FETCH_STRAY || outcome == FETCH_COPY;
+    return outcome == FETCH_FAILED || outcome == FETCH_STRAY || outcome == FETCH_COPY ||
+           outcome == FETCH_LOWER;
 }
 
 static void say_change(const struct backup_loop *loop, const struct fetched *fetched)
@@ -434,6 +450,11 @@ static void say_change(const struct backup_loop *loop, const struct fetched *fet
             loop->fetcher.node, fetched->own_node);
     else if (fetched->outcome == FETCH_COPY)
         say("only a test copy serves; waiting for this backup's cluster");
+    else if (fetched->outcome == FETCH_LOWER)
+        say("an older or unrelated cluster serves, at revision %" PRIu64 "; waiting for this "
+            "backup's cluster, which has reached %" PRIu64 "; if that is gone for good, see \"If a "
+            "new run begins\" in docs/operations/backup.md",
+            fetched->block.latest.revision, loop->writer.head.last.revision);
     else if (fetched->outcome == FETCH_FAILED)
         say("cannot fetch entries: %s; trying again",
             fetched->result->error != HOLDFAST_OK
@@ -449,8 +470,10 @@ static int on_fetched(struct backup_loop *loop, const struct fetched *fetched, u
     if (has_changed && fetched->outcome == FETCH_STRAY &&
         exit_on_rival(loop, loop->writer.head.end, fetched->own_node, STATUS_LONG_TIMEOUT_MS))
         return run_writer_end_run(&loop->writer);
-    if (has_changed)
+    const unsigned bit = 1U << fetched->outcome;
+    if (has_changed && (loop->explained & bit) == 0)
         say_change(loop, fetched);
+    loop->explained = is_waiting(fetched->outcome) ? loop->explained | bit : 0;
     loop->outcome = fetched->outcome;
     if (is_waiting(fetched->outcome))
         return has_run(loop) ? run_writer_commit(&loop->writer) : 0;
@@ -497,6 +520,10 @@ static int poll_once(struct backup_loop *loop)
         backup_fetch_prefer_successor(&loop->fetcher, loop->fetcher.node, STATUS_SHORT_TIMEOUT_MS,
                                       &fetched);
         loop->next_search_ms = began_ms + SURVEY_MS;
+    }
+    if (fetched.outcome == FETCH_OTHER_LOG && is_behind_run(loop, &fetched.block)) {
+        fetched.outcome = FETCH_LOWER;
+        backup_fetch_change_node(&loop->fetcher); /* A successor may be at a later endpoint. */
     }
     code = on_fetched(loop, &fetched, clock_monotonic_ms() - began_ms);
     holdfast_result_free(fetched.result);
