@@ -106,8 +106,9 @@ const struct situation_row SITUATIONS[N_SITUATIONS] = {
         .sentence = "a node of another cluster, such as the one before a recovery or restore, "
                     "counts this node as its member; if it has a leader, two clusters accept "
                     "writes",
-        .advice = "run holdfast doctor with that node's HTTP address among the --endpoints; send "
-                  "all clients to one cluster, and stop all members of the other" },
+        .advice = "if this node is a test copy, stop it; otherwise run holdfast doctor with that "
+                  "node's HTTP address among the --endpoints; send all clients to one cluster, and "
+                  "stop all members of the other" },
     [SITUATION_ABSTAINING] = {
         "abstaining", MODE_ABSTAINS, .level = LOG_LEVEL_INFO,
         .sentence = "this node has met a newer cluster, and does not vote until its own has a "
@@ -206,8 +207,9 @@ const struct situation_row SITUATIONS[N_SITUATIONS] = {
     [SITUATION_CALLER_IS_FORMER] = {
         .sentence = "refused a member of the old cluster, which this node left with holdfast "
                     "recover",
-        .advice = "if the old majority is lost for good, move that member's data directory aside "
-                  "and start it with --join={JOIN}" },
+        .advice = "if this node is a test copy, stop it, because it has a member's address; "
+                  "otherwise, if the old majority is lost for good, move that member's data "
+                  "directory aside and start it with --join={JOIN}" },
     [SITUATION_CALLER_MAY_JOIN] = {
         .advice = "it can join with an empty data directory and --join={JOIN} instead of --peers" },
     [SITUATION_CALLER_IS_UNRESTORED] = {

@@ -954,7 +954,8 @@ TEST(fenced_nodes_of_the_last_release_get_both_ways_out)
 
 LOOP_TEST(of_two_serving_clusters_doctor_prefers_only_one_that_has_taken_over, 0, 2)
 {
-    read_situations_of(1, _i == 0 ? "" : "\"situations\":[{\"name\":\"taken_over\"}]");
+    /* The other cluster raises no alarm, like one that has started empty. */
+    cluster.nodes[0].lineage.purpose = _i == 0 ? PURPOSE_UNSTATED : PURPOSE_TAKE_OVER;
     cluster.n_members = 1;
     cluster.nodes[0].lineage.founded_ms = 1;
     strcpy(cluster.nodes[1].cluster, "old");
@@ -963,6 +964,29 @@ LOOP_TEST(of_two_serving_clusters_doctor_prefers_only_one_that_has_taken_over, 0
     fflush(report.out);
     ck_assert_uint_eq(count_text("to the newer one, which has taken over; compare"), _i == 1);
     ck_assert_uint_eq(count_text("the newer one after a deliberate switch, or the old"), _i == 0);
+}
+
+TEST(a_test_copy_at_the_address_of_a_member_is_to_be_stopped)
+{
+    strcpy(cluster.id, "c");
+    strcpy(cluster.nodes[2].cluster, "copy");
+    cluster.nodes[2].keys = 1;
+    cluster.nodes[2].lineage = (struct lineage){ .founded_ms = 1, .purpose = PURPOSE_COPY };
+    cluster.members[2].health = HEALTH_DOWN;
+    expect(2, 1, "http://h:8003 is a test copy from holdfast recover --copy; stop it");
+    ck_assert_uint_eq(count_text("two clusters") + count_text("finish that restore"), 0);
+}
+
+LOOP_TEST(only_a_surviving_learner_is_advised_to_take_over, 0, 2)
+{
+    take_down(0);
+    take_down(1);
+    cluster.from_leader = false;
+    strcpy(cluster.nodes[2].leader, "");
+    strcpy(cluster.members[2].role, _i == 0 ? "voter" : "learner");
+    doctor_diagnose(&report, &cluster);
+    fflush(report.out);
+    ck_assert_uint_eq(count_text("--take-over on it, as in docs/operations/standby.md"), _i == 1);
 }
 
 TEST(a_copy_is_no_successor_even_if_production_has_no_leader)

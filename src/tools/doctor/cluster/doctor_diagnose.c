@@ -186,6 +186,12 @@ static struct lineage lineage_of(const struct observed_cluster *cluster)
     return first_node(cluster) != NULL ? first_node(cluster)->lineage : (struct lineage){ 0 };
 }
 
+static bool is_test_copy_of(struct lineage copy, struct lineage real)
+{
+    return copy.purpose == PURPOSE_COPY && real.purpose != PURPOSE_COPY &&
+           copy.origin == real.origin;
+}
+
 /* Returns a score for how likely it is that the user wants to diagnose `cluster` rather than
  * `other`.  Each criterion uses its own bits of the score, so a criterion with higher bits
  * outweighs all those with lower bits together. */
@@ -198,6 +204,8 @@ static unsigned weight(const struct observed_cluster *cluster, const struct obse
         LEADS_OTHER_MEMBERS = 1 << 19,
         NEWER_AND_FORMED = 1 << 20,
     };
+    if (is_test_copy_of(lineage_of(cluster), lineage_of(other)))
+        return 0;
     bool is_newer = lineage_of(cluster).purpose != PURPOSE_COPY &&
                     lineage_supersedes(lineage_of(cluster), lineage_of(other));
     bool has_formed = !is_bootstrapping(cluster);
@@ -229,7 +237,8 @@ bool doctor_is_better_cluster(const struct observed_cluster *one,
 static bool is_in_place_of(const struct observed_cluster *cluster, const struct observed_node *node,
                            const struct observed_member *member)
 {
-    if (!node->responds || doctor_in_cluster(cluster, node) || is_reachable(cluster, member))
+    if (!node->responds || doctor_in_cluster(cluster, node) || is_reachable(cluster, member) ||
+        is_test_copy_of(node->lineage, lineage_of(cluster)))
         return false;
     /* The member's HTTP address may be unknown.  So also compare the Raft addresses, and the ids,
      * which for first members are hashes of those addresses. */
@@ -530,6 +539,12 @@ static void report_foreign_node(struct report *report, const struct observed_clu
 {
     const struct observed_node *successor = successor_of(cluster, node);
     const char *join = join_address(cluster, NULL);
+    if (is_test_copy_of(node->lineage, first->lineage)) {
+        problem(report, node_label(node),
+                "stop it, or give it addresses that no client or member knows",
+                "the node at %s is a test copy from holdfast recover --copy", node->url);
+        return;
+    }
     if (doctor_check_split(report, cluster, node, successor))
         return;
     for (uint32_t i = 0; i < cluster->n_members; i++) {
@@ -676,19 +691,30 @@ static void suggest_removing_dead_voters(struct report *report,
             "the majority is computed from %u voters, including %u down", count.all, down);
 }
 
+static bool is_learner(const struct observed_cluster *cluster, const struct observed_node *node)
+{
+    for (uint32_t i = 0; i < cluster->n_members; i++)
+        if (strcmp(cluster->members[i].id, node->id) == 0)
+            return !doctor_is_voter(&cluster->members[i]);
+    return false;
+}
+
 static void report_lost_majority(struct report *report, const struct observed_cluster *cluster,
                                  unsigned reachable, unsigned voters)
 {
     const struct observed_node *best = doctor_node_to_recover(cluster);
-    char advice[2 * HOLDFAST_URL_MAX + BACKUP_ADVICE_MAX + 200], backup[BACKUP_ADVICE_MAX];
+    char advice[2 * HOLDFAST_URL_MAX + BACKUP_ADVICE_MAX + 400], backup[BACKUP_ADVICE_MAX];
     int used = snprintf(advice, sizeof advice,
                         "start more of them; if their disks are lost for good, see A LOST MAJORITY "
                         "in holdfast(1)");
     if (best != NULL) {
         doctor_advise_on_node(cluster, best, backup);
         snprintf(advice + used, sizeof advice - (size_t)used,
-                 ": of the nodes that answer here, none has more data than %s at %s, but %s",
-                 node_label(best), best->url, backup);
+                 ": of the nodes that answer here, none has more data than %s at %s, but %s%s",
+                 node_label(best), best->url, backup,
+                 is_learner(cluster, best) ? "; to switch to that learner, run holdfast recover "
+                                             "--take-over on it, as in docs/operations/standby.md"
+                                           : "");
     }
     problem(report, "quorum", advice,
             "%u of %s %s up, and a majority is %u: the cluster is unavailable", reachable,

@@ -13,18 +13,17 @@
 #include <holdfast/client.h>
 #include <node/situation.h>
 #include <tools/advice.h>
+#include <wire/node_identity.h>
 
 #include <stdio.h>
 #include <string.h>
 
-/* Returns a node in `situation`, or NULL.  Unless `id` is NULL, the node must be in that cluster.
- */
-static const struct observed_node *find_in(const struct observed_cluster *all, const char *id,
+/* Returns a node in `situation`, or NULL. */
+static const struct observed_node *find_in(const struct observed_cluster *all,
                                            enum situation situation)
 {
     for (const struct observed_node *node = all->nodes; node < all->nodes + all->n_nodes; node++)
-        if (situations_have(node->situations, situation) &&
-            (id == NULL || strcmp(node->cluster, id) == 0))
+        if (situations_have(node->situations, situation))
             return node;
     return NULL;
 }
@@ -54,9 +53,8 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
     enum situation situation = SITUATION_TWO_CLUSTERS;
     if (successor != NULL) {
         ours = successor;
-        situation = find_in(cluster, other->cluster, SITUATION_TAKEN_OVER) != NULL
-                        ? SITUATION_TWO_AFTER_TAKE_OVER
-                        : SITUATION_TWO_AFTER_RECOVERY;
+        situation = successor->lineage.purpose == PURPOSE_TAKE_OVER ? SITUATION_TWO_AFTER_TAKE_OVER
+                                                                    : SITUATION_TWO_AFTER_RECOVERY;
     }
     problem(report, "cluster", ADVICE(situation, .url = ours->url, .other_url = other->url),
             "two clusters are serving, and each may have writes that the other lacks: %s is in %s, "
@@ -106,12 +104,12 @@ static void report_split(struct report *report, const struct observed_node *node
  * old nodes know that the other cluster is a newer copy. */
 void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster)
 {
-    const struct observed_node *taken_over = find_in(cluster, NULL, SITUATION_TAKEN_OVER);
+    const struct observed_node *taken_over = find_in(cluster, SITUATION_TAKEN_OVER);
     const struct observed_node *old = taken_over;
     if (old == NULL)
-        old = find_in(cluster, NULL, SITUATION_SUPERSEDED);
+        old = find_in(cluster, SITUATION_SUPERSEDED);
     if (old == NULL)
-        old = find_in(cluster, NULL, SITUATION_FENCED);
+        old = find_in(cluster, SITUATION_FENCED);
     if (old != NULL) {
         const struct observed_node *serving = find_serving(cluster, old->cluster);
         if (serving != NULL || !report_fence(report, cluster, old->cluster))
@@ -119,7 +117,7 @@ void doctor_check_split_alarms(struct report *report, const struct observed_clus
                          serving != NULL ? serving->url : old->url);
         return;
     }
-    const struct observed_node *new = find_in(cluster, NULL, SITUATION_SUCCESSOR);
+    const struct observed_node *new = find_in(cluster, SITUATION_SUCCESSOR);
     bool sees_both = false;
     for (uint32_t i = 0; i < cluster->n_nodes; i++)
         sees_both |=
