@@ -62,7 +62,7 @@ struct cluster_entry {
 };
 
 /* Prints `holdfast server` with this node's own flags, except those for creating or joining a
- * cluster, and then the flags of `entry`. */
+ * cluster, and then the flags of `entry`.  A learner stays one, because it may be far away. */
 static void print_server_command(FILE *out, const struct process *process,
                                  struct cluster_entry entry)
 {
@@ -81,7 +81,7 @@ static void print_server_command(FILE *out, const struct process *process,
             char *url = trace_public_url(has_separate_value ? process->argv[i + 1] : value);
             text_shell_word(out, " --trace-collector=", slice_text(url), false);
             free(url);
-        } else if ((flag->groups & OPTION_BOOTSTRAP) == 0) {
+        } else if ((flag->groups & OPTION_BOOTSTRAP) == 0 || strcmp(flag->name, "learner") == 0) {
             text_shell_word(out, " ", slice_text(process->argv[i]), false);
             if (has_separate_value)
                 text_shell_word(out, " ", slice_text(process->argv[i + 1]), false);
