@@ -306,10 +306,41 @@ static void print_health(const char *node, const cJSON *json)
     puts(why[0] != '\0' || alarms[0] != '\0' ? "; see: holdfast doctor" : "");
 }
 
+/* Returns true if `result` is the health of a node that is fenced, or is not, as `is_fenced` says.
+ */
+static bool is_health(const struct holdfast_result *result, bool is_fenced)
+{
+    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
+    bool matches = tree_get(json, "healthy") != NULL &&
+                   (strcmp(tree_text_or_empty(json, "code"), "fenced") == 0) == is_fenced;
+    cJSON_Delete(json);
+    return matches;
+}
+
+/* A fenced node says nothing about the cluster that has replaced its own, and clients skip it. */
+static struct holdfast_result *ask_health(struct session *session)
+{
+    char urls[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX];
+    struct holdfast_call call = session->call;
+    struct holdfast_result *first = holdfast_document(session->db, "/health", &call);
+    const size_t n =
+        is_health(first, true) ? holdfast_nodes(session->db, urls, HOLDFAST_ENDPOINTS_MAX) : 0;
+    for (size_t i = 0; i < n; i++) {
+        call.node = urls[i];
+        struct holdfast_result *next = holdfast_document(session->db, "/health", &call);
+        if (is_health(next, false)) {
+            holdfast_result_free(first);
+            return next;
+        }
+        holdfast_result_free(next);
+    }
+    return first;
+}
+
 int client_health(struct session *session, int argc, char **argv)
 {
     (void)argc, (void)argv;
-    struct holdfast_result *result = holdfast_document(session->db, "/health", &session->call);
+    struct holdfast_result *result = ask_health(session);
     if (result->http_status == 0 || result->code[0] != '\0')
         return client_fail(session, result);
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
