@@ -103,11 +103,13 @@ class StandbySite(unittest.TestCase):
             wait_fenced(node)
             self.assertEqual(node.request("POST", "/locks/job?ttl=1m").code(), "no_leader")
         self.assertGreater(self.token(), standby.status()["revision"] - 100, "clients use the new cluster")
+        self.assertIn(" is healthy", sites.paste(sites.exports + "holdfast health"))
 
         self.add_first_site()
         remove, retire = blocks(PAGE, "Move back to the first site")
         sites.run_block(remove.strip() + f" --timeout={HANG_S}s", "")
         standby.process.wait(HANG_S)
+        self.assertIn(" --learner ", advice.logged(standby)[-1])
         sites.run_block(retire, "")
         wait_members(sites, ["node1", "node2", "node3"])
         sites.follow(PAGE, "Set up the standby", "See how far it lags")
