@@ -171,14 +171,14 @@ class OtherClusters(BackupTest):
             successor.kill()
             self.cluster.start().wait_ready()
             follower.prints("holdfast: an older or unrelated cluster serves, .*")
-        with Follower(self.folder, [node]) as follower:
-            follower.prints("holdfast: an older or unrelated cluster serves, .*")
         lose_everything(self.cluster)
         self.cluster.start().wait_ready()
         follower = self.enterContext(Follower(self.folder, [node, successor]))
         follower.prints("holdfast: an older or unrelated cluster serves, .*")
         follower.wait_saved(put(successor.cluster.start().wait_ready(), "later"))
         self.assertEqual((len(follower.runs()), set(saved(self.folder))), (2, {b"after", b"later"}))
+        follower.stop()
+        self.follow().prints("holdfast: an older or unrelated cluster answers at all endpoints; .* --run=2")
 
 
 if __name__ == "__main__":

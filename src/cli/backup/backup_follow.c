@@ -422,18 +422,29 @@ static bool may_begin_run(struct backup_loop *loop, struct log_place cluster, bo
     return false;
 }
 
-/* A recovery, a restore and `resume` make the revision jump.  So a related cluster whose revision
- * is not above the run's is one that the run's cluster has replaced.  An unrelated one may have
- * started empty in the place of that, so it must answer at all endpoints. */
-static bool is_behind_run(const struct backup_loop *loop, const struct entry_block *other)
+/* A recovery, a restore and `resume` make the revision jump.  So another cluster whose revision is
+ * not above the run's has been replaced by the run's, or has started empty. */
+static bool is_behind_run(const struct backup_loop *loop, const struct fetched *fetched)
+{
+    const struct segment *head = &loop->writer.head;
+    return fetched->outcome == FETCH_OTHER_LOG && has_run(loop) &&
+           fetched->block.end.cluster != head->end.cluster &&
+           fetched->block.latest.revision <= head->last.revision;
+}
+
+/* The run's cluster may be merely down, unless the operator has left it no endpoint. */
+static void judge_lower_cluster(struct backup_loop *loop, struct fetched *lower)
 {
     char url[HOLDFAST_URL_MAX];
-    const struct segment *head = &loop->writer.head;
-    if (!has_run(loop) || other->end.cluster == head->end.cluster ||
-        other->latest.revision > head->last.revision)
-        return false;
-    return other->end.timeline == head->end.timeline ||
-           backup_endpoints_find_other(loop->session->db, other->end, STATUS_LONG_TIMEOUT_MS, url);
+    if (backup_endpoints_find_other(loop->session->db, lower->block.end, STATUS_LONG_TIMEOUT_MS,
+                                    url)) {
+        lower->outcome = FETCH_LOWER;
+        backup_fetch_change_node(&loop->fetcher); /* A successor may be at a later endpoint. */
+    } else {
+        say("an older or unrelated cluster answers at all endpoints; it lacks the writes of run "
+            "%" PRIu64 ", which a restore then gives only with --run=%" PRIu64,
+            loop->writer.head.run.number, loop->writer.head.run.number);
+    }
 }
 
 static bool is_waiting(enum fetch_outcome outcome)
@@ -451,9 +462,10 @@ static void say_change(const struct backup_loop *loop, const struct fetched *fet
     else if (fetched->outcome == FETCH_COPY)
         say("only a test copy serves; waiting for this backup's cluster");
     else if (fetched->outcome == FETCH_LOWER)
-        say("an older or unrelated cluster serves, at revision %" PRIu64 "; waiting for this "
-            "backup's cluster, which has reached %" PRIu64 "; if that is gone for good, see \"If a "
-            "new run begins\" in docs/operations/backup.md",
+        say("an older or unrelated cluster serves, at revision %" PRIu64
+            "; waiting for this backup's cluster, which has reached %" PRIu64
+            "; if that is gone for good, remove its addresses from --endpoints, and start the "
+            "backup again",
             fetched->block.latest.revision, loop->writer.head.last.revision);
     else if (fetched->outcome == FETCH_FAILED)
         say("cannot fetch entries: %s; trying again",
@@ -521,10 +533,8 @@ static int poll_once(struct backup_loop *loop)
                                       &fetched);
         loop->next_search_ms = began_ms + SURVEY_MS;
     }
-    if (fetched.outcome == FETCH_OTHER_LOG && is_behind_run(loop, &fetched.block)) {
-        fetched.outcome = FETCH_LOWER;
-        backup_fetch_change_node(&loop->fetcher); /* A successor may be at a later endpoint. */
-    }
+    if (is_behind_run(loop, &fetched))
+        judge_lower_cluster(loop, &fetched);
     code = on_fetched(loop, &fetched, clock_monotonic_ms() - began_ms);
     holdfast_result_free(fetched.result);
     return code;
