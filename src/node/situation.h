@@ -32,10 +32,9 @@ enum situation {
     SITUATION_ABSTAINING,
     SITUATION_DUPLICATED,
     SITUATION_LISTENING,
-    NAMED_SITUATIONS,
 
     /* A node cannot start, or cannot enter its cluster. */
-    SITUATION_REFUSED = NAMED_SITUATIONS, /* The cluster knows it with another directory. */
+    SITUATION_REFUSED, /* The cluster knows it with another directory. */
     SITUATION_REMOVED,
     SITUATION_STAYS_OUT, /* It has --rejoin, but was removed on request. */
     SITUATION_IN_KUBERNETES,
@@ -87,6 +86,7 @@ enum situation {
     SITUATION_RESTORED_WITH_STRANGERS, /* --peers has addresses that the backup lacks. */
     N_SITUATIONS
 };
+constexpr enum situation NAMED_SITUATIONS = SITUATION_LISTENING + 1;
 
 /* ---- from the evidence to the situations */
 
