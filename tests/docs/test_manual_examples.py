@@ -35,6 +35,8 @@ ONE_NODE = "holdfast server --id=node1 --raft-addr=localhost:9001 --http-addr=lo
 # What the test changes in each command, as pairs of a pattern and its replacement.
 REPLACEMENTS = [
     (r"\bWHEN\b", "now"),
+    (r"\bADDRESS\b", "localhost:9002"),
+    (r"(?<=--endpoints=)URL\b", "localhost:8001"),
     (r" \.\.\.$", ""),
     (r"(?<=[ =])/(?=\w)", "./"),  # all files are in the test's directory
     (r"\bdb1,db2,db3\b|(?<=--endpoints=)db1\b|\b(db1|new1):8001|localhost:800[23]", "localhost:8001"),

@@ -224,7 +224,10 @@ def alert_entries(top: str) -> Iterator[str]:
 
 def situation_rows(top: str) -> Iterator[str]:
     """Only the situations of a running node have names.  The messages for the others bring their own advice."""
-    for name, row in re.findall(r'(?ms)^    \[SITUATION_\w+\] = \{\s*"(\w+)"(.*?)\},$', read(top, SITUATION_TABLE)):
+    table = read(top, SITUATION_TABLE).replace("\\\n", "")
+    for macro, text in re.findall(r"(?m)^#define (\w+) (.*)", table):
+        table = re.sub(rf"\b{macro}\b", lambda _, text=text: text, table)
+    for name, row in re.findall(r'(?ms)^    \[SITUATION_\w+\] = \{\s*"(\w+)"(.*?)\},$', table):
         fields = {key: strings_in(text)[0] for key, text in re.findall(rf"\.(\w+) = ((?:{STRING}\s*)+)", row)}
         alarm = f"`{fields['alarm']}`" if "alarm" in fields else "none"
         advice = re.sub(r"\{([A-Z]+)\}", r"\1", fields["advice"])
