@@ -78,12 +78,14 @@ enum situation {
     SITUATION_LEFT_BEHIND, /* It has no leader, and its cluster has a successor. */
     SITUATION_SHARED_NAME,
 
-    /* The commands `recover` and `restore` say what comes next. */
+    /* The commands `recover`, `restore` and `resume` say what comes next. */
     SITUATION_RECOVER_DAMAGED,
     SITUATION_RECOVER_FENCED,
     SITUATION_RECOVER_AMONG_OTHERS, /* With --running, while another member may have data. */
+    SITUATION_RECOVER_UNCONFIRMED,  /* Nothing has been changed yet. */
     SITUATION_RECOVERED,
     SITUATION_RESTORED_WITH_STRANGERS, /* --peers has addresses that the backup lacks. */
+    SITUATION_RESUMED,
     N_SITUATIONS
 };
 constexpr enum situation NAMED_SITUATIONS = SITUATION_LISTENING + 1;

@@ -290,7 +290,7 @@ const struct situation_row SITUATIONS[N_SITUATIONS] = {
                   "its data directory aside, and start it with a new --id and `--join={JOIN} "
                   "--replace={NODE}` instead of --peers" },
 
-    /* ---- recover and restore */
+    /* ---- recover, restore and resume */
 
     [SITUATION_RECOVER_DAMAGED] = {
         .advice = "recover another member, or run {ASIDE} and restore a backup: holdfast restore "
@@ -305,9 +305,17 @@ const struct situation_row SITUATIONS[N_SITUATIONS] = {
                   "  Start every other member without its data, with --discover or --join={JOIN}, "
                   "and try again.\n"
                   "  Stop all members, including this one, and run {RECOVER}." },
+    [SITUATION_RECOVER_UNCONFIRMED] = {
+        .advice = "This node will be the only member of a new cluster, which refuses the members "
+                  "of the\nold one.  Move their data directories aside, and keep them until you "
+                  "have checked the\nresult.  An old member without a leader stops serving when it "
+                  "finds this node at its\nold address." },
     [SITUATION_RECOVERED] = {
         .advice = "--join={JOIN}, members of the old cluster after moving their data aside" },
     [SITUATION_RESTORED_WITH_STRANGERS] = { .advice = "Then move this data aside, and restore "
     "again:" },
+    [SITUATION_RESUMED] = {
+        .advice = "first stop all nodes of the newer cluster, and move their data directories "
+                  "aside.\nWith that data, they would serve as a second cluster." },
 };
 /* clang-format on */

@@ -21,8 +21,6 @@ ALLOWED = {
     "src/api/rest/admin/member_changes.c": "take its place",  # a new member, whose name or address is taken
     "src/node/membership/member_plan.c": "--replace=%016",  # the same
     "src/storage/lmdb_internals/lmdb_version.c": "with a new --data-dir",  # an upgrade, in a layer below the table
-    "src/tools/recovery/recover.c": "Move their data directories aside",  # a consequence, told before the confirmation
-    "src/tools/recovery/resume.c": "resumed: ",  # repeats a step of the advice that led to this command
 }
 
 

@@ -100,12 +100,8 @@ static void explain(const struct recovery *r)
     else
         printf("Anything that was acknowledged after entry %" PRIu64 " IS LOST.\n"
                "If several nodes survive, recover the one whose data ends at the highest term, and "
-               "of\nthose at the highest entry.\n\n"
-               "This node will be the only member of a new cluster, which refuses the members of "
-               "the\nold one.  Move their data directories aside, and keep them until you have "
-               "checked the\nresult.  An old member without a leader stops serving when it finds "
-               "this node at its\nold address.\n\n",
-               r->last);
+               "of\nthose at the highest entry.\n\n%s\n\n",
+               r->last, ADVICE(SITUATION_RECOVER_UNCONFIRMED));
     puts("The revision jumps ahead and the history ends, so that watchers list their keys again.");
 }
 

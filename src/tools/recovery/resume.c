@@ -11,6 +11,7 @@
 #include <base/limits.h>
 #include <base/os/clock.h>
 #include <base/panic.h>
+#include <node/situation.h>
 #include <server/directory/directory_advice.h>
 #include <server/options/options.h>
 #include <statemachine/statemachine_restore.h>
@@ -25,6 +26,7 @@
 #include <storage/meta_rows.h>
 #include <storage/meta_table.h>
 #include <storage/storage.h>
+#include <tools/advice.h>
 #include <tools/recovery/new_cluster.h>
 #include <tools/tools.h>
 
@@ -92,8 +94,7 @@ static enum err overrule_fence(const char *path, struct error_text *why)
 
 static void print_steps(const struct stored_log *stored, bool is_damaged)
 {
-    puts("resumed: first stop all nodes of the newer cluster, and move their data directories "
-         "aside.\nWith that data, they would serve as a second cluster.");
+    printf("resumed: %s\n", ADVICE(SITUATION_RESUMED));
     if (stored->fenced_by[0] != '\0')
         printf("This node is no longer fenced by the one at %s.\n", stored->fenced_by);
     puts(is_damaged
