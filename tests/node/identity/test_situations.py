@@ -6,63 +6,19 @@ import os
 import re
 import shutil
 import subprocess
-import unittest
 
 from support import advice, ram_disk
-from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, ask, main, wait_for
+from support.cluster import HANG_S, PROGRAM, STABLE_LEADER, Cluster, main, wait_for
 from support.commands import backup, doctor_problems, output_of, run
-from support.members import Joiner, settle, wait_fenced, wait_members
+from support.members import Joiner, settle, wait_fenced
+from support.situations import SituationCase, alone, join_flag, start_afresh, wait_finding, wait_situation
 from support.witness import wait_redundant
 
 setUpModule = ram_disk.use_in_module
 LOSE_KEY = os.path.join(os.environ.get("top_builddir", "."), "tests/node/identity/lose-key")
 
 
-def wait_situation(node, name):
-    def find():
-        return next((found for found in (node.status() or {}).get("situations", ()) if found["name"] == name), None)
-
-    found = wait_for(f"{node.name} names the situation {name}", find)
-    wait_for("it logs the same sentence", lambda: f"{found['why']} situation={name}" in node.log())
-    return found
-
-
-def wait_finding(text, *nodes):
-    def find():
-        printed = run("doctor", "--endpoints=" + ",".join(node.url for node in nodes)).stdout
-        return next((line for line in printed.splitlines() if text in line), None)
-
-    return wait_for(f"doctor finds: {text}", find, every=0.5)
-
-
-def join_flag(finding):
-    return re.search(r"--join=[\d.:,]+\d", finding)[0]
-
-
-def start_afresh(node, flags):
-    """Stops the node, moves its data directory aside, and starts it with these flags."""
-    node.stop()
-    os.rename(node.data, node.data + ".old")
-    advice.start_with(node, flags)
-
-
-def alone(node):
-    return [flag for flag in node.flags() if not flag.startswith(("--peers=", "--join="))]
-
-
-class Situations(unittest.TestCase):
-    def write(self, node, key):
-        wait_for(f"{node.name} answers", node.status)
-        self.assertEqual(ask(node, "PUT", f"/kv/{key}", {"value": key}).status, 200)
-
-    def expect_keys(self, cluster, *keys):
-        """On each node with data, in one cluster that is in no situation."""
-        wait_members(cluster, [node.name for node in cluster.nodes])
-        for node in cluster.nodes:
-            wait_for(f"{node.name} is in no situation", lambda node=node: node.status()["situations"] == [])
-            for key in () if node.witness else keys:
-                self.assertEqual(ask(node, "GET", f"/kv/{key}?raw").body, key.encode(), node.name)
-
+class Situations(SituationCase):
     def test_a_node_whose_data_differs_is_replaced(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
             self.write(cluster.wait_ready(), "lost")
