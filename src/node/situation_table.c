@@ -249,9 +249,9 @@ const struct situation_row SITUATIONS[N_SITUATIONS] = {
                   "and start it with " JOIN_FLAG },
     [SITUATION_DIFFERS_FROM_LEADER] = {
         .advice = "stop it and copy its data directory now; to keep its data, stop all members and "
-                  "run holdfast recover on it, and on no other node; to keep the leader's, move its "
-                  "data directory aside, and start it with --join and --replace; either way, the "
-                  "writes that only the other has are lost" },
+                  "run holdfast recover on it, and on no other node; to keep the leader's, move "
+                  "its data directory aside, and start it with --join and --replace; either way, "
+                  "the writes that only the other has are lost" },
     [SITUATION_LEFTOVER_NODE] = {
         .advice = "to finish the restore, stop it, move its data directory away with {ASIDE}, and "
                   SAME_BACKUP KEEP_EARLIER },
