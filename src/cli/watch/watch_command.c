@@ -99,7 +99,7 @@ int client_watch(struct session *session, int argc, char **argv)
     bool has_command = argc > has_prefix;
     bool names_keys = has_prefix ? argv[0][0] != '\0' : flags->prefix != NULL;
     if (has_command ? !(names_keys && follows_dashes(flags, command[0]))
-                    : words_end_with_dashes(flags->words))
+                    : has_prefix && words_end_with_dashes(flags->words))
         return usage_error("watch takes one prefix, then --, then a command, as in: "
                            "holdfast watch app/ -- ./reload");
     if (flags->exact && !has_prefix)
