@@ -1,7 +1,7 @@
 /* raft_core.c - passes events to the Raft core, and carries out the update that the core returns.
  *
  * This file builds the log write and sends the messages that the update asks for.  All other
- * effects, such as a new leader or a confirmed read, go to node.c through node->on_update. */
+ * effects, such as a new leader or a confirmed read, go to events.c through node->on_update. */
 
 #include <node/replication/raft_core.h>
 

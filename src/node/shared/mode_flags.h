@@ -12,7 +12,7 @@ struct mode_flags {
      * finish.  Set by node_stop. */
     bool stopping;
     /* This node has learned that it was removed from the cluster.  The process ends as soon as that
-     * fact is saved in the log store.  Set by node.c. */
+     * fact is saved in the log store.  Set by events.c. */
     bool removed;
 
     /* The node is waiting for a snapshot to replace its state.  It neither applies entries nor

@@ -3,7 +3,10 @@
  * Each module has a header with its contract, and keeps its private state behind a pointer in
  * struct node.  A module calls only modules that are further down in this list:
  *
- *   node.c        startup, loop iterations and shutdown; passes events between the modules
+ *   node.c        creates and frees the node
+ *   tasks.c       runs the modules in each iteration of the event loop
+ *   events.c      passes events between the modules
+ *   op_dispatch.c hands client requests to the modules
  *   inbox.c       dispatches the messages of other nodes
  *   requests/     client requests: authorization, writes, reads, leases, watches
  *   membership/   configurations, learner promotion, peer identity
@@ -69,8 +72,8 @@ struct node {
     /* ---- the current iteration of the event loop */
 
     uint64_t now_ms; /* The time at which the iteration began. */
-    /* The remaining work budget of the running task (an element of TASKS in node.c).  node_run sets
-     * the budget before it calls the task, and the task subtracts what it uses. */
+    /* The remaining work budget of the running task (an element of TASKS in tasks.c).  node_run
+     * sets the budget before it calls the task, and the task subtracts what it uses. */
     uint64_t work;
     /* The processor time that this iteration has spent on lookups such as "which revision was
      * current at 12:00?", in the units of `work`.  Once the total reaches PAST_LOOKUPS_WORK_MAX,
@@ -189,7 +192,19 @@ struct node {
     uint64_t led_since_ms;
     raft_index term_first_index;
 
-    /* ---- calls from the modules up to node.c, which avoid circular dependencies */
+    /* ---- the earliest time at which each of the small tasks acts again */
+
+    struct {
+        uint64_t tick_ms;     /* tasks.c: the check for timeouts */
+        uint64_t announce_ms; /* announcement.c: UINT64_MAX if the cluster knows our addresses */
+        uint64_t greet_ms;    /* greetings.c */
+        uint64_t clock_ms;    /* state_clock.c */
+        uint64_t count_ms;    /* quota_count.c: UINT64_MAX while an entry is in flight */
+        uint64_t stop_ms;     /* shutdown.c: waits for pending requests until this time */
+        bool out_of_time;     /* `stop_ms` has passed, and all pending requests were failed. */
+    } timers;
+
+    /* ---- calls from the modules up to the top of src/node, which avoid circular dependencies */
 
     /* Called after the Raft core has processed an event.  The callback must not pass the core
      * another event.  `new_leader` is true if node->term or node->leader has changed, even to "no
@@ -237,7 +252,6 @@ struct node {
     struct promotion *promotion;
     struct split *split;
     struct survivors *survivors;
-    struct timers *timers;
 
     struct node_stats stats;
 };

@@ -1,0 +1,11 @@
+/* shutdown.h - the task that runs between node_stop and node_stopped. */
+#ifndef NODE_SHUTDOWN_H
+#define NODE_SHUTDOWN_H
+
+#include <node/shared/node_private.h>
+
+/* Hands over the leadership, and fails the pending requests when their time is up. */
+void shutdown_run(struct node *node);
+uint64_t shutdown_deadline(const struct node *node);
+
+#endif
