@@ -23,16 +23,8 @@ PROGRAM_ARCHIVES = libcli.a libtools.a libserver.a libapi.a libbackup.a libadmis
 	libpeer.a libdial.a libhttp.a libtls.a libtrace.a libwire.a libauth.a libraft.a libbase.a
 PROGRAM_LIBS = $(PROGRAM_ARCHIVES) libclient.la libbase.a $(LIBRARY_LIBS)
 
-# Writes a rule's files as arrays named after folder and file, so that the program needs no separate files.
-# If the rule sets EMBED_FORMS to "plain gzip", each file gets a second array, whose name ends in _gzip.
-EMBED_FORMS = plain
-EMBED = $(AM_V_GEN)$(MKDIR_P) $(@D) && { echo '\#include <stddef.h>'; \
-	for file in $^; do for form in $(EMBED_FORMS); do \
-	name=`basename $$(dirname $$file)`_`basename $$file | tr . _`; \
-	if [ $$form = gzip ]; then name=$${name}_gzip; gzip -9n <$$file; else cat $$file; fi >$@.bytes || exit; \
-	echo "extern const unsigned char $$name[]; extern const size_t $${name}_size;"; \
-	echo "const unsigned char $$name[] = {"; od -An -v -tx1 $@.bytes | sed 's/ \(..\)/0x\1,/g'; echo '};'; \
-	echo "const size_t $${name}_size = sizeof $$name;"; done; done; } >$@.new && rm $@.bytes && mv $@.new $@
+# The recipe for a table of web files, named after its target.  The rule lists scripts/embed-site first, and sets PAGE.
+EMBED_SITE = $(AM_V_GEN)$(MKDIR_P) $(@D) && $< $(basename $(@F)) $(PAGE) $(filter-out $<,$^) >$@.new && mv $@.new $@
 
 include src/client/include.am
 if SERVER
@@ -78,7 +70,7 @@ EXTRA_DIST += clients/javascript/README.md clients/javascript/package.json clien
 	clients/javascript/index.d.ts $(wildcard $(srcdir)/clients/javascript/src/*.[jt]s)
 
 EXTRA_DIST += autogen.sh .clang-format .clang-tidy .ci/run scripts/bench scripts/check scripts/demo scripts/fuzz scripts/upgrade-from \
-	scripts/arm64.sh scripts/conformance.sh scripts/lib.sh scripts/packages scripts/packages.sh \
+	scripts/embed-site scripts/arm64.sh scripts/conformance.sh scripts/lib.sh scripts/packages scripts/packages.sh \
 	scripts/coverage.sh scripts/deb.sh scripts/kubernetes.sh scripts/render-manifest scripts/suites.sh \
 	.ruff.toml scripts/eslint.config.mjs scripts/pack-clients scripts/release scripts/search scripts/style scripts/tidy \
 	scripts/libevent_probe.c scripts/static scripts/static_program.c scripts/systems.sh \

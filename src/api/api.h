@@ -11,7 +11,6 @@
 #include <admission/admission.h>
 #include <base/err.h>
 #include <base/error_text.h>
-#include <base/slice.h>
 #include <node/node.h>
 #include <node/op.h>
 #include <peer/peer.h>
@@ -137,15 +136,5 @@ struct cJSON;
 struct json;
 void api_write_survivor(struct json *out, const struct survivor *survivor);
 bool api_read_survivor(const struct cJSON *json, struct survivor *out);
-
-/* A file of a web page, such as a script or a style sheet, that is compiled into the program. */
-struct web_file {
-    const char *path, *type;
-    const unsigned char *data;
-    const size_t *size;
-};
-/* Returns the web console's file for a URL path such as /ui/console.css, or NULL if there is no
- * such file. */
-const struct web_file *api_console_file(struct slice path);
 
 #endif

@@ -15,7 +15,7 @@ mode=--dry-run
 [ "${1-}" != --fix ] || mode=-i
 find src include examples tests \( -name planted -o -name npm \) -prune -o \
     -name '*.[ch]' ! -name '*.pb-c.[ch]' ! -name console_files.c \
-    ! -name openapi_file.c ! -name playground_files.c \
+    ! -name console_gzipped_files.c ! -name playground_files.c \
     -exec $program --style="$style" --Werror --ferror-limit=1 $mode {} + || {
     echo "format: run tests/lint/format.sh --fix"
     exit 1

@@ -18,7 +18,7 @@ import includes
 import sources
 
 INCLUDE = re.compile(r'^#include ([<"][^>"]+[>"])(.*)$', re.M)
-GENERATED = re.compile(r"\.pb-c\.|(?:console|openapi|playground)_files?\.c$")
+GENERATED = re.compile(r"\.pb-c\.|(?:console|console_gzipped|playground)_files\.c$")
 SYSTEM_NAMES = {
     "<cjson/cJSON.h>": r"cJSON\w*",
     "<api/etcd/etcd.pb-c.h>": r"Etcd__\w+|etcd__\w+|ProtobufC\w+",

@@ -12,7 +12,7 @@
  * --allow-origin for this page. */
 #include <cli/demo/playground.h>
 
-#include <api/api.h>
+#include <api/web_file.h>
 #include <base/blob.h>
 #include <base/encoding/json.h>
 #include <base/err.h>
@@ -163,37 +163,16 @@ static void refuse(const struct playground *playground, struct http_request *req
         reply_text(request, playground, 403, text);
 }
 
-/* The JavaScript modules in playground/, which the build embeds as C arrays.  Add a new module both
- * here and to PLAYGROUND_FILES in src/cli/include.am. */
-#define PLAYGROUND_MODULES(X)                                                                      \
-    X(guide) X(logs) X(network) X(nodes) X(playground) X(scenes) X(verdict)
-
-#define DECLARE_MODULE(name)                                                                       \
-    extern const unsigned char playground_##name##_js[];                                           \
-    extern const size_t playground_##name##_js_size;
-
-PLAYGROUND_MODULES(DECLARE_MODULE)
-extern const unsigned char playground_index_html[], playground_playground_css[];
-extern const size_t playground_index_html_size, playground_playground_css_size;
-
-#define MODULE(name)                                                                               \
-    { "/" #name ".js", "text/javascript; charset=utf-8", playground_##name##_js,                   \
-      &playground_##name##_js_size },
+extern const struct web_file playground_files[];
 
 static const struct web_file *find_file(struct slice path)
 {
-    static const struct web_file files[] = {
-        { "/", "text/html; charset=utf-8", playground_index_html, &playground_index_html_size },
-        { "/playground.css", "text/css; charset=utf-8", playground_playground_css,
-          &playground_playground_css_size },
-        PLAYGROUND_MODULES(MODULE)
-    };
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
-        if (slice_equal(path, slice_text(files[i].path)))
-            return &files[i];
+    const struct web_file *own = web_file_find(playground_files, path);
+    if (own != nullptr)
+        return own;
     /* The playground also uses the style sheet and the modules of the nodes' web console.  The
      * console's own page, /ui, is not served, because it works only on a node. */
-    return slice_equal(path, slice_text("/ui")) ? NULL : api_console_file(path);
+    return slice_equal(path, slice_text("/ui")) ? NULL : web_file_find(console_files, path);
 }
 
 static void on_request(void *arg, struct http_request *request)
@@ -208,7 +187,7 @@ static void on_request(void *arg, struct http_request *request)
     else if (slice_equal(path, slice_text("/nodes")))
         list_nodes(playground, request);
     else if (file != NULL)
-        reply(request, playground, 200, file->type, slice_of(file->data, *file->size));
+        reply(request, playground, 200, file->type, file->content);
     else
         reply_text(request, playground, 404, "there is nothing here: open /\n");
 }

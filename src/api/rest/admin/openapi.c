@@ -27,8 +27,9 @@
 #include <stdio.h>
 #include <string.h>
 
-extern const unsigned char api_openapi_json[];
-extern const size_t api_openapi_json_size;
+static const unsigned char OPENAPI_JSON[] = {
+#embed "../../openapi.json"
+};
 
 enum { WORD_MAX = 128 };
 
@@ -150,7 +151,7 @@ static void add_operation(cJSON *paths, const struct route *route, const cJSON *
  * memory runs out. */
 static char *describe(const struct api *api)
 {
-    cJSON *document = cJSON_ParseWithLength((const char *)api_openapi_json, api_openapi_json_size);
+    cJSON *document = cJSON_ParseWithLength((const char *)OPENAPI_JSON, sizeof OPENAPI_JSON);
     cJSON *operations = cJSON_DetachItemFromObject(document, "operations");
     const cJSON *entry;
     cJSON_AddStringToObject(get_or_add_object(document, "info"), "version", PACKAGE_VERSION);
