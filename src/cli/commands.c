@@ -90,7 +90,7 @@ const struct client_command client_commands[] = {
     { "role", "[list | show ROLE | set ROLE PERMISSION... | delete ROLE]",
       "list or change roles, their permissions and their limits", FLAG_ROLE, 0,
       ROLE_PERMISSIONS_MAX + 2, .run = client_role,
-      .examples = "  holdfast role set app write:app/ --rate=500 --bytes=10MiB\n"
+      .examples = "  holdfast role set app write:app/ --rate=100 --bytes=64KiB\n"
                   "  holdfast role set app write:app/ --rate=none      # an omitted limit stays" },
     { "token", "[list | create NAME | delete NAME]",
       "list, create or delete the tokens that authenticate clients", FLAG_TOKEN, 0, 2,

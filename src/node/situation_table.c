@@ -10,19 +10,19 @@
 #define DATA_MATCHES "this node's data matches the majority's; serving again"
 #define JOIN_FLAG "`--join={JOIN}` instead of --peers"
 #define SAME_BACKUP "restore the same backup there too: holdfast restore FILE, then its flags"
-#define KEEP_EARLIER \
-    "; to keep the earlier cluster, start the restored nodes with their old data " \
+#define KEEP_EARLIER                                                                               \
+    "; to keep the earlier cluster, start the restored nodes with their old data "                 \
     "directories instead"
-#define RESUME_ONE \
-    "stop one member of the old one, run holdfast resume with its flags, and start it again, so " \
+#define RESUME_ONE                                                                                 \
+    "stop one member of the old one, run holdfast resume with its flags, and start it again, so "  \
     "that fencing tokens keep growing"
-#define COMPARE \
-    "; compare `holdfast export --endpoints={OTHER_URL}` with `holdfast export " \
+#define COMPARE                                                                                    \
+    "; compare `holdfast export --endpoints={OTHER_URL}` with `holdfast export "                   \
     "--endpoints={URL}`, and copy what it lacks; only then let the nodes of the other join it"
-#define WITHOUT_FOUNDERS \
-    "start the missing members; if they have never run and cannot start now, stop the nodes; " \
+#define WITHOUT_FOUNDERS                                                                           \
+    "start the missing members; if they have never run and cannot start now, stop the nodes; "     \
     "on {JOIN} "
-#define WITHOUT_FOUNDERS_LABEL \
+#define WITHOUT_FOUNDERS_LABEL                                                                     \
     "if the missing members have never run and cannot start now, stop the running nodes, and run " \
     "on each the command that it logged last; only one may begin without --join"
 
@@ -33,7 +33,7 @@ const struct situation_row SITUATIONS[N_SITUATIONS] = {
     [SITUATION_FENCED] = {
         "fenced", MODE_FENCED | MODE_ABSTAINS, .alarm = "split", .end = OTHER_IS_GONE,
         .sentence = "this node is fenced: it keeps its data, but neither votes nor serves clients, "
-                    "because it had no lasting leader and found a cluster that was recovered or "
+                    "because it had no stable leader and found a cluster that was recovered or "
                     "restored from its own",
         .advice = "to keep the newer cluster, stop each fenced node, move its data directory "
                   "aside, and start it with --join={ADDRESS} instead of --peers; to go back to the "
@@ -51,8 +51,8 @@ const struct situation_row SITUATIONS[N_SITUATIONS] = {
         "state_differs", .alarm = "state_differs", .end = DATA_MATCHES,
         .sentence = "this node's data differs from the majority's: it serves no clients",
         .advice = "stop it, move its data directory aside, and start it with --join and --replace; "
-                  "keep that directory: if the others were rolled back, only it has the latest "
-                  "writes" },
+                  "keep that directory: if the other nodes were rolled back, only this directory "
+                  "has the latest writes" },
     [SITUATION_STATE_UNDECIDED] = {
         "state_undecided", .alarm = "state_undecided", .end = DATA_MATCHES,
         .sentence = "the members hold different data and none has a majority: this node serves no "
@@ -72,9 +72,9 @@ const struct situation_row SITUATIONS[N_SITUATIONS] = {
         .end = "no other cluster lists this node any more; it serves clients again",
         .sentence = "another cluster lists this node with another data directory; this node keeps "
                     "its data, and serves no clients while that lasts",
-        .advice = "it may have lost its disk, and founded a second cluster; run holdfast doctor "
-                  "with the nodes of both at once: after ten seconds without contact, it serves "
-                  "its own data again" },
+        .advice = "this node may have lost its disk, and founded a second cluster; run holdfast "
+                  "doctor now, with the nodes of both clusters: after ten seconds without contact "
+                  "with the other cluster, this node serves its own data again" },
     [SITUATION_TAKEN_OVER] = {
         "taken_over", .alarm = "split", .end = OTHER_IS_GONE,
         .sentence = "a newer cluster has taken over from this one, and may accept other writes",
@@ -91,7 +91,7 @@ const struct situation_row SITUATIONS[N_SITUATIONS] = {
         .advice = "send all clients to one of them; to keep the old one, which gives up the newer "
                   "one's writes, stop the node at {ADDRESS}, run `holdfast member remove {ADDRESS} "
                   "--endpoints={URL}`, then " RESUME_ONE "; to keep the newer one, stop all "
-                  "members of the old one, and join them to it" },
+                  "members of the old one, and join them to the newer cluster" },
     [SITUATION_SURVIVOR] = {
         "survivor", .alarm = "split", .end = SECOND_IS_GONE,
         .sentence = "another cluster serves at a voter's address, without this node's data",
@@ -104,26 +104,26 @@ const struct situation_row SITUATIONS[N_SITUATIONS] = {
     [SITUATION_SUCCESSOR] = {
         "successor", .alarm = "split", .level = LOG_LEVEL_WARN, .end = OTHER_IS_GONE,
         .sentence = "a node of another cluster, such as the one before a recovery or restore, "
-                    "counts this node as its member; if it has a leader, two clusters accept "
-                    "writes",
+                    "counts this node as its member; if that cluster has a leader, two clusters "
+                    "accept writes",
         .advice = "if this node is a test copy, stop it; otherwise run holdfast doctor with that "
                   "node's HTTP address among the --endpoints; send all clients to one cluster, and "
                   "stop all members of the other" },
     [SITUATION_ABSTAINING] = {
         "abstaining", MODE_ABSTAINS, .level = LOG_LEVEL_INFO,
-        .sentence = "this node has met a newer cluster, and does not vote until its own has a "
-                    "lasting leader",
-        .advice = "wait: it votes again, or is fenced" },
+        .sentence = "this node has met a newer cluster, and does not vote until its own "
+                    "cluster has a stable leader",
+        .advice = "wait: this node will either vote again or fence itself" },
     [SITUATION_DUPLICATED] = {
         "duplicated", MODE_DUPLICATED, .level = LOG_LEVEL_INFO,
-        .sentence = "a voter is connected to another process of this member",
+        .sentence = "a voter is connected to another process that has this node's id",
         .advice = "that is harmless for some seconds after a crash; otherwise find the cloned "
                   "machine, and stop its node" },
     [SITUATION_LISTENING] = {
         "listening", MODE_LISTENING, .level = LOG_LEVEL_INFO,
         .sentence = "waiting before founding a new cluster: if this node has lost its data, the "
                     "members of its former cluster will call it",
-        .advice = "if this lasts, its log names the caller" },
+        .advice = "if the wait does not end, this node's log names the node that keeps calling" },
 
     /* ---- a node that cannot start, or cannot enter its cluster */
 

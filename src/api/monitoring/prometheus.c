@@ -144,7 +144,8 @@ static void put_requests(FILE *out, const struct api *api, const struct collecte
                 err_name((enum err)err), collected->errors[err]);
     begin(out, "holdfast_http_request_seconds", "histogram",
           "Time from a whole request to its response, by kind: read, write, list, batch "
-          "or other. A batch that only reads is a read, and a renewal or a watch is other.");
+          "or other. A batch that only reads counts as read, and a lease's renewal or a watch as "
+          "other.");
     for (size_t i = 0; i < ROUTE_CLASSES; i++) {
         char label[32];
         snprintf(label, sizeof label, "kind=\"%s\",", route_class_names[i]);
@@ -276,8 +277,8 @@ static void put_member_health(FILE *out, const struct collected *collected)
                   "1 if the member is healthy enough to lead now, and is neither a learner nor a "
                   "witness.");
     put_by_member(out, cluster, lag, "holdfast_member_lag_entries",
-                  "Log entries that the member has not confirmed; NaN if it is down, and except on "
-                  "the leader.");
+                  "Log entries that the member has not confirmed. NaN if the member is down, or if "
+                  "this node is not the leader.");
     put_by_member(out, cluster, round_trip, "holdfast_member_round_trip_seconds",
                   "Shortest of the last five round trips to the member, or NaN if it does not "
                   "answer.");
@@ -437,10 +438,10 @@ static void put_token_warnings(FILE *out, const struct collected *collected)
 {
     put_tokens(out, collected, offsetof(struct token_warning, expires_ms),
                "holdfast_token_expiry_timestamp_seconds",
-               "Unix time at which the token of an identity ends, if that needs attention.");
+               "Unix time at which an identity's token expires, if that is soon or has passed.");
     put_tokens(out, collected, offsetof(struct token_warning, sent_ms),
                "holdfast_token_refused_timestamp_seconds",
-               "Unix time at which the token of an identity was last sent after its end, or 0.");
+               "Unix time at which a client last sent an identity's expired token, or 0.");
 }
 
 /* ---- The process, under the names that Prometheus's client libraries use */

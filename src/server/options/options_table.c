@@ -401,8 +401,8 @@ const struct flag options_table[] = {
       AT(peer_crl) },
 
     { "insecure", NULL,
-      "allow unauthenticated nodes and clients from other machines, tokens without TLS, a root "
-      "token that protects nothing, and peers without a cluster key where clients must log in",
+      "allow unsafe settings: open ports without authentication, tokens without TLS, a root token "
+      "that protects nothing, and unauthenticated nodes in a cluster whose clients must log in",
       flag_true, AT(insecure), .fallback = "false", .heading = "relaxing security" },
     { "optional", "NAME,...",
       "offer these protections without requiring them, while they are turned on node by node: "
