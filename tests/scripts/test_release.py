@@ -15,6 +15,7 @@ TOP = pathlib.Path(__file__).parents[2]
 CHECK = """#!/bin/sh
 step=${0##*/}
 [ "$step" != check ] || step=${1#--}
+[ "$step" != run ] || step=ci
 echo "$step" >>build-calls
 case $2 in --resume=*) mkdir -p "${2#*=}" && echo "$step" >>"${2#*=}/calls" && cp "${2#*=}/calls" build-resumed ;; esac
 [ "$step" != "$EDITS" ] || { echo more >>src/a.c && git commit -qam "during a step"; }
@@ -42,8 +43,8 @@ class Release(unittest.TestCase):
         for name in "scripts", "clients":
             shutil.copytree(TOP / name, self.top / name)
         subprocess.run(["chmod", "-R", "u+w", self.top], check=True)
-        for name in "check", "style", "pack-clients":
-            self.write(f"scripts/{name}", CHECK)
+        for name in "scripts/check", "scripts/pack-clients", ".ci/run":
+            self.write(name, CHECK)
         self.write("build-kubernetes/helm4/bin/helm", HELM)
         self.write(".gitignore", "/build-*\n")
         self.write("configure.ac", "AC_INIT([holdfast], [1.2.3])\n")
@@ -84,7 +85,7 @@ class Release(unittest.TestCase):
 
     def test_a_run_resumes_until_all_steps_have_passed_with_one_product(self):
         every_check = self.release(FAILS="tsan", says="not passed yet: tsan.")
-        self.assertLessEqual({"all", "tsan", "distcheck", "long"}, set(every_check))
+        self.assertLessEqual({"ci", "tsan", "distcheck", "long"}, set(every_check))
         self.assertEqual(self.release(), ["tsan"])
         self.assertEqual(self.release(), [])
         listed = subprocess.check_output(["sha256sum", "--check", "SHA256SUMS"], cwd=self.folder, text=True)
@@ -93,10 +94,24 @@ class Release(unittest.TestCase):
         self.assertEqual(len(listed.splitlines()), 7, listed)
 
         self.commit("docs/page.md")
-        self.assertEqual(self.release(), ["style", "chart", "pack-clients", "distcheck", "static", "deb"])
+        self.assertEqual(self.release(), ["chart", "pack-clients", "distcheck", "static", "ci", "deb"])
         self.commit("src/b.c")
-        self.assertEqual(self.release("tsan", says="not passed yet: style chart"), ["tsan"])
+        self.assertEqual(self.release("tsan", says="not passed yet: chart clients"), ["tsan"])
         self.assertCountEqual(self.release() + ["tsan"], every_check)
+
+    def test_the_groups_together_are_the_gate(self):
+        self.assertEqual(self.release("packages", says="not passed yet: chart"), ["kubernetes", "deb"])
+        self.assertEqual(self.release("builds", "tsan", says="not passed yet: ci long conformance.")[-2:], ["clang", "tsan"])
+        self.assertEqual(self.release("ci", "long", "conformance"), ["ci", "long", "conformance"])
+
+    def test_a_pass_of_ci_counts_only_for_the_same_files(self):
+        self.commit("docs/page.md")
+        self.assertEqual(self.release("--ci-passed=HEAD^", says="has other files than this checkout"), [])
+        self.assertEqual(self.release("--ci-passed=nonsense", says="there is no commit nonsense"), [])
+        self.git("commit", "--allow-empty", "--message", "a merge")
+        self.assertNotIn("ci", self.release("--ci-passed=HEAD^"))
+        self.commit("docs/other.md")
+        self.assertIn("ci", self.release())
 
     @unittest.skipUnless(CAN_PACK, "Node.js 26 or python3-wheel-whl is not installed")
     def test_the_libraries_are_packed(self):
@@ -109,7 +124,7 @@ class Release(unittest.TestCase):
     def test_each_variant_of_the_checks_is_in_a_step(self):
         usage = subprocess.check_output([TOP / "scripts/check", "--help"], text=True)
         variants = set(re.findall(r"(?m)^ +--(\w+)", usage[usage.index("  --gcc ") : usage.index("--gcc shares")]))
-        # --all includes the first two, the parts of --systems are steps of their own, and coverage is a measurement.
+        # .ci/run includes the first two, the parts of --systems are steps of their own, and coverage is a measurement.
         # The inputs of --unstable change, so it is part of scripts/search.
         self.assertEqual(variants - set(self.release()), {"gcc", "asan", "systems", "coverage", "unstable"})
 
