@@ -375,7 +375,7 @@ static void on_timer(int fd, short what, void *arg)
     uint64_t now = clock_monotonic_ms();
     systemd_watchdog(now);
     log_ended_recurrences(now);
-    if (!node_exists(log) || log->process->stop_deadline_ms != 0)
+    if (!node_exists(log) || log->process->shutdown != NULL)
         return;
     struct node_status status;
     node_status(log->process->node, &status);

@@ -1,7 +1,7 @@
 /* process.h - the state of the server process, which the files of src/server share.
  *
- * There is one struct process.  process.c creates it, opens the modules in it one after the
- * other, and closes them at the end.  A pointer to a module is NULL until that module is open.
+ * There is one struct process.  startup.c opens the modules in it one after the other, and
+ * process.c closes them at the end.  A pointer to a module is NULL until that module is open.
  * Only the main thread uses the struct. */
 #ifndef SERVER_PROCESS_H
 #define SERVER_PROCESS_H
@@ -11,7 +11,6 @@
 #include <base/limits.h>
 #include <base/os/descriptors.h>
 #include <node/node.h>
-#include <node/op.h>
 #include <peer/peer.h>
 #include <raft/raft.h>
 #include <server/directory/directory_advice.h>
@@ -116,19 +115,7 @@ struct process {
     bool has_swept_old_directories;
 
     struct event *sigterm, *sigint, *sighup;
-    /* During a shutdown, this timer polls whether the node has finished its pending requests. */
-    struct event *stop_timer;
-    /* The time at which the shutdown ends even if requests are still pending.  It is 0 until a
-     * shutdown begins. */
-    uint64_t stop_deadline_ms;
-    /* The request with which a leader transfers its leadership before it shuts down. */
-    struct op handover;
-    /* The time until which the shutdown waits for the leadership transfer, or 0 if it is not
-     * waiting for one. */
-    uint64_t handover_deadline_ms;
-    /* During a shutdown, `stop_timer` regularly checks whether the node and the API have finished
-     * their work.  This counts the consecutive checks at which both had finished. */
-    unsigned idle_checks;
+    struct shutdown *shutdown; /* NULL until a shutdown begins. */
     enum after_stop after_stop;
 };
 

@@ -83,7 +83,7 @@ void server_live_settings(const struct options *options, struct node_config *con
 
 /* Returns how long the members of an earlier cluster may take to call this node.  They dial again a
  * second after each failure (outbound_link.c).  If this machine was down, an attempt may also have
- * sent its last SYN a second before its timeout (process.c).
+ * sent its last SYN a second before its timeout (startup.c).
  *
  * The variable is for the tests and the demo, whose addresses are new each time. */
 static uint32_t founder_listens_ms(const struct options *options)

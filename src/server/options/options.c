@@ -11,6 +11,7 @@
 #include <base/config/settings.h>
 #include <base/config/variables.h>
 #include <base/encoding/text.h>
+#include <base/log.h>
 #include <base/os/address.h>
 #include <base/os/cgroup.h>
 #include <base/slice.h>
@@ -171,6 +172,13 @@ void options_add_lines(const struct options *options, struct error_text *why)
     }
     if (is_set(lines.text))
         error_text_set(why, "%s: %s", lines.text, why->text);
+}
+
+int options_refuse(const struct options *options, struct error_text *why)
+{
+    options_add_lines(options, why);
+    log_flush();
+    return usage_error("%s", why->text);
 }
 
 /* ---- the environment */

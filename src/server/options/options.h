@@ -192,6 +192,8 @@ int options_read(const struct usage *usage, int *argc, char **argv, struct optio
 /* `why` refuses options that were valid one by one.  Puts the lines of the configuration file in
  * front of it, for the options whose name or file it mentions. */
 void options_add_lines(const struct options *options, struct error_text *why);
+/* Prints `why` with those lines, after any pending log lines.  Returns the exit status. */
+int options_refuse(const struct options *options, struct error_text *why);
 
 /* Returns the value of the option log-format (an enum log_format), even if other options are
  * invalid.  The server needs the format first, in order to report errors in the other options.
