@@ -58,9 +58,7 @@ static void fill_health(struct session *session, const char *node, cJSON *member
     cJSON *status = cJSON_ParseWithLength(result->json.data, result->json.size), *member;
     cJSON_ArrayForEach(member, members)
     {
-        cJSON_DeleteItemFromObjectCaseSensitive(member, "health");
-        cJSON_AddStringToObject(member, "health",
-                                is_unreachable(status, member) ? "down" : "unknown");
+        tree_set_text(member, "health", is_unreachable(status, member) ? "down" : "unknown");
     }
     cJSON_Delete(status);
     holdfast_result_free(result);

@@ -7,16 +7,10 @@
 #include <signal.h>
 #include <stdio.h>
 
-static bool is_ignored(int number)
-{
-    struct sigaction action;
-    return sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
-}
-
 void interruptible_begin(struct session *session)
 {
     /* A script's background jobs ignore the keyboard's signals. */
-    bool ignores_int = is_ignored(SIGINT), ignores_quit = is_ignored(SIGQUIT);
+    bool ignores_int = !interrupt_is_heeded(SIGINT), ignores_quit = !interrupt_is_heeded(SIGQUIT);
     const struct sigaction ignore = { .sa_handler = SIG_IGN };
     interrupt_catch(interrupt_cancel);
     if (ignores_int)
