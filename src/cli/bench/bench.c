@@ -258,27 +258,20 @@ static int check_prefix(const struct bench *bench, struct session *session)
     /* Only the load may read stale data.  Here that could hide keys that we would overwrite. */
     struct holdfast_call call = bench->call;
     call.consistency = HOLDFAST_LINEARIZABLE;
-    struct holdfast_result *page = holdfast_list(session->db, &range, &call), *next;
+    struct pager pager = { .range = &range, .call = &call };
     /* A page may be empty although later pages have keys, so read on until a key or the end. */
-    while (page->error == HOLDFAST_OK && page->n_kvs == 0 && page->more) {
-        range.cursor = page->cursor;
-        next = holdfast_list(session->db, &range, &call);
-        holdfast_result_free(page);
-        page = next;
-    }
-    if (page->error != HOLDFAST_OK)
-        return client_fail(session, page);
-    bool empty = page->n_kvs == 0 || session->flags.force;
-    if (!empty) {
+    while (pager.count == 0 && pager_next(session, &pager))
+        continue;
+    if (pager.count > 0 && !session->flags.force) {
         fputs("holdfast: there are keys under this --prefix already, the first is ", stderr);
-        text_quote(stderr, slice_of(page->kvs[0].key.data, page->kvs[0].key.size),
+        text_quote(stderr, slice_of(pager.page->kvs[0].key.data, pager.page->kvs[0].key.size),
                    HOLDFAST_KEY_MAX);
         fputs("; choose another, or use --force to let the benchmark overwrite and delete the "
               "keys it uses\n",
               stderr);
+        pager.status = COMMAND_USAGE;
     }
-    holdfast_result_free(page);
-    return empty ? COMMAND_OK : COMMAND_USAGE;
+    return pager_finish(session, &pager);
 }
 
 int client_bench(struct session *session, int argc, char **argv)

@@ -189,39 +189,29 @@ static struct holdfast_result *write_page(struct cluster_export *export,
 static int export_cluster(struct session *session, struct holdfast_range range,
                           struct export_writer *writer)
 {
-    /* The pagination cursor from the latest list response.  It is a copy, so that the response can
-     * be freed before the next request. */
-    struct blob *cursor = NULL;
+    struct pager pager = { .range = &range };
     struct cluster_export export = { .session = session, .writer = writer };
+    struct holdfast_result *failure = NULL;
     /* Turn off --output=json, which would print an error to standard output, where it would become
      * a line of the export. */
     session->flags.json = false;
-    do {
-        struct holdfast_result *page = holdfast_list(session->db, &range, &session->call);
-        bool is_first = cursor == NULL;
-        blob_unref(cursor);
-        if (page->error != HOLDFAST_OK) {
-            progress_line_clear();
-            return page->error == HOLDFAST_COMPACTED && !is_first
-                       ? client_fail_with(session, page, COMPACTED_MEANWHILE_HINT)
-                       : client_fail(session, page);
-        }
-        struct holdfast_result *failure = write_page(&export, page);
-        if (failure != NULL) {
-            holdfast_result_free(page);
-            progress_line_clear();
-            return client_fail(session, failure);
-        }
-        if (!page->more)
-            export_write_end(writer, page->revision);
-        cursor = page->more ? blob_copy(slice_of(page->cursor, strlen(page->cursor) + 1)) : NULL;
-        range.cursor = cursor != NULL ? (const char *)cursor->data : NULL;
-        holdfast_result_free(page);
-    } while (end_page(writer) && cursor != NULL);
-    blob_unref(cursor);
+    while (pager_next(session, &pager) && (failure = write_page(&export, pager.page)) == NULL) {
+        if (!pager.page->more)
+            export_write_end(writer, pager.page->revision);
+        if (!end_page(writer))
+            break;
+    }
+    if (failure != NULL || pager.failure != NULL) {
+        progress_line_clear();
+        if (failure != NULL)
+            pager.status = client_fail(session, failure);
+        else
+            pager_report(session, &pager, COMPACTED_MEANWHILE_HINT);
+        return pager_finish(session, &pager);
+    }
     warn_of_unknown_ttls(export.unknown_ttls);
     warn_of_unknown_deadlines(export.unknown_deadlines);
-    return COMMAND_OK;
+    return pager_finish(session, &pager);
 }
 
 /* ---- from a backup */

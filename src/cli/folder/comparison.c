@@ -37,27 +37,19 @@ int comparison_read_keys(struct session *session, struct listing *out)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
     struct holdfast_call call = session->call;
-    struct holdfast_result *page = NULL;
+    struct pager pager = { .range = &range, .call = &call };
     range.prefix = holdfast_bytes(out->root->data, out->root->size);
     call.flags = HOLDFAST_RAW_VALUES;
-    do {
-        /* The cursor keeps all pages at the revision of the first. */
-        struct holdfast_result *previous = page;
-        range.cursor = previous != NULL ? previous->cursor : NULL;
-        page = holdfast_list(session->db, &range, &call);
-        if (previous == NULL)
-            out->revision = page->revision;
-        holdfast_result_free(previous);
-        for (size_t i = 0; i < page->n_kvs; i++)
-            add_key(out, &page->kvs[i]);
+    while (pager_next(session, &pager)) {
+        for (size_t i = 0; i < pager.page->n_kvs; i++)
+            add_key(out, &pager.page->kvs[i]);
         progress_line_show("reading", out->n, 0, "key");
-    } while (page->error == HOLDFAST_OK && page->more);
+    }
     progress_line_clear();
-    if (page->error != HOLDFAST_OK)
-        return client_fail(session, page);
-    client_update_prompt(session, page);
-    holdfast_result_free(page);
-    return COMMAND_OK;
+    out->revision = pager.revision;
+    if (pager.failure == NULL)
+        client_update_prompt(session, pager.page);
+    return pager_finish(session, &pager);
 }
 
 /* ---- comparing */

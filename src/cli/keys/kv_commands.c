@@ -279,7 +279,7 @@ int client_list(struct session *session, int argc, char **argv)
     struct json prefixes[2];
     json_init(&prefixes[0]);
     json_init(&prefixes[1]);
-    while (pager_next(session, &pager)) {
+    while (pager_show_next(session, &pager)) {
         if (flags->json)
             keep_prefixes(prefixes, pager.page);
         else
@@ -295,6 +295,5 @@ int client_list(struct session *session, int argc, char **argv)
         client_explain_quoted(range.prefix);
     json_fini(&prefixes[0]);
     json_fini(&prefixes[1]);
-    holdfast_result_free(pager.page);
-    return pager.status;
+    return pager_finish(session, &pager);
 }

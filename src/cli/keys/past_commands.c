@@ -93,15 +93,14 @@ int client_history(struct session *session, int argc, char **argv)
         (has_match && !client_key(flags, flags->match, &history.match)))
         return COMMAND_USAGE;
     history.keys_only = flags->keys_only;
-    while (pager_next(session, &pager))
+    while (pager_show_next(session, &pager))
         if (!flags->json)
             print_changes(flags, pager.page);
     if (pager.page != NULL)
         print_history_end(&pager);
-    holdfast_result_free(pager.page);
-    if (pager.status == COMMAND_OK && has_key && pager.count == 0)
-        return client_no_history(history.key);
-    return pager.status;
+    int status = pager_finish(session, &pager);
+    return status == COMMAND_OK && has_key && pager.count == 0 ? client_no_history(history.key)
+                                                               : status;
 }
 
 /* ---- compact */

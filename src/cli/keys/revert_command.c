@@ -129,26 +129,19 @@ static int look_for_keys(struct session *session, const struct holdfast_revert *
     history.prefix = revert->prefix;
     history.keys_only = true;
     history.limit = 1;
+    struct pager pager = { .history = &history };
     /* The history of a prefix searches the changes of all keys, so a list comes first. */
-    struct holdfast_range range = HOLDFAST_RANGE_INIT;
-    range.prefix = revert->prefix;
-    range.keys_only = true;
-    range.limit = 1;
-    struct holdfast_result *page = revert->key.size > 0
-                                       ? holdfast_history(session->db, &history, &session->call)
-                                       : holdfast_list(session->db, &range, &session->call);
-    for (bool more = revert->key.size == 0; page->error == HOLDFAST_OK && page->count == 0 && more;
-         more = page->more) {
-        struct holdfast_result *previous = page;
-        history.cursor = previous->more ? previous->cursor : NULL;
-        page = holdfast_history(session->db, &history, &session->call);
-        holdfast_result_free(previous);
+    if (revert->key.size == 0) {
+        struct holdfast_result *first = client_first_key(session, revert->prefix);
+        if (first->error != HOLDFAST_OK)
+            return client_fail(session, first);
+        pager.count = first->count;
+        holdfast_result_free(first);
     }
-    if (page->error != HOLDFAST_OK)
-        return client_fail(session, page);
-    *is_found = page->count > 0;
-    holdfast_result_free(page);
-    return COMMAND_OK;
+    while (pager.count == 0 && pager_next(session, &pager))
+        continue;
+    *is_found = pager.count > 0;
+    return pager_finish(session, &pager);
 }
 
 /* Ends a revert whose preview found nothing to change, and returns the exit status.  The keys may

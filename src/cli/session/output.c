@@ -297,45 +297,72 @@ static const char COMPACTED_MEANWHILE_HINT[] =
     "the list is incomplete: run it again; if this recurs, read its "
     "output faster, or let the nodes keep a longer history";
 
-bool pager_next(struct session *session, struct pager *pager)
+bool pager_next(const struct session *session, struct pager *pager)
 {
+    const struct holdfast_call *call = pager->call != NULL ? pager->call : &session->call;
     struct holdfast_result *last = pager->page, *next;
-    uint64_t limit = session->flags.limit != 0 ? session->flags.limit : UINT64_MAX;
-    if (last != NULL && (!last->more || pager->count >= limit))
+    if (last != NULL && !last->more)
         return false;
-    bool output_failed = last != NULL && (fflush(stdout) != 0 || ferror(stdout));
-    if (output_failed)
-        return false;
-    if (last == NULL && !session->flags.keys_only)
-        secret_output(stdout);
-    uint32_t wanted = limit - pager->count <= PAGE_KEYS_MAX ? (uint32_t)(limit - pager->count) : 0;
     if (pager->range != NULL) {
-        pager->range->limit = wanted;
         pager->range->cursor = last != NULL ? last->cursor : NULL;
-        next = holdfast_list(session->db, pager->range, &session->call);
+        next = holdfast_list(session->db, pager->range, call);
     } else {
-        pager->history->limit = wanted;
         pager->history->cursor = last != NULL ? last->cursor : NULL;
-        next = holdfast_history(session->db, pager->history, &session->call);
+        next = holdfast_history(session->db, pager->history, call);
     }
     if (next->error != HOLDFAST_OK) {
-        bool compacted_meanwhile =
-            next->error == HOLDFAST_COMPACTED && last != NULL && pager->range != NULL;
-        /* If earlier pages have been printed as JSON, an error object would corrupt that unfinished
-         * document.  So report the error as text.  The caller then closes the document and marks it
-         * as incomplete ("more":true). */
-        if (pager->json_started)
-            session->flags.json = false;
-        pager->status = compacted_meanwhile
-                            ? client_fail_with(session, next, COMPACTED_MEANWHILE_HINT)
-                            : client_fail(session, next);
+        pager->failure = next;
         return false;
     }
     pager->revision = last != NULL ? pager->revision : next->revision;
     pager->count += next->count;
     pager->page = next;
     holdfast_result_free(last);
-    client_update_prompt(session, next);
+    return true;
+}
+
+void pager_report(struct session *session, struct pager *pager, const char *compacted_hint)
+{
+    struct holdfast_result *failure = pager->failure;
+    pager->failure = NULL;
+    if (failure->error == HOLDFAST_COMPACTED && pager->page != NULL && pager->range != NULL)
+        pager->status = client_fail_with(session, failure, compacted_hint);
+    else
+        pager->status = client_fail(session, failure);
+}
+
+int pager_finish(struct session *session, struct pager *pager)
+{
+    holdfast_result_free(pager->page);
+    return pager->failure != NULL ? client_fail(session, pager->failure) : pager->status;
+}
+
+bool pager_show_next(struct session *session, struct pager *pager)
+{
+    uint64_t limit = session->flags.limit != 0 ? session->flags.limit : UINT64_MAX;
+    bool is_first = pager->page == NULL;
+    if (!is_first && (!pager->page->more || pager->count >= limit))
+        return false;
+    bool output_failed = !is_first && (fflush(stdout) != 0 || ferror(stdout));
+    if (output_failed)
+        return false;
+    if (is_first && !session->flags.keys_only)
+        secret_output(stdout);
+    uint32_t wanted = limit - pager->count <= PAGE_KEYS_MAX ? (uint32_t)(limit - pager->count) : 0;
+    if (pager->range != NULL)
+        pager->range->limit = wanted;
+    else
+        pager->history->limit = wanted;
+    if (!pager_next(session, pager)) {
+        /* If earlier pages have been printed as JSON, an error object would corrupt that unfinished
+         * document.  So report the error as text.  The caller then closes the document and marks it
+         * as incomplete ("more":true). */
+        if (pager->json_started)
+            session->flags.json = false;
+        pager_report(session, pager, COMPACTED_MEANWHILE_HINT);
+        return false;
+    }
+    client_update_prompt(session, pager->page);
     if (session->flags.json)
         add_to_document(pager);
     return true;

@@ -47,27 +47,34 @@ int client_get_and_show(struct session *session, const char *path, void (*print)
 
 /* Prints the body of the response unchanged, and ends it with a newline if it has none. */
 void client_print_json(const struct holdfast_result *result);
-/* Fetches a list of keys or of past changes, one page at a time, up to --limit.  With
- * --output=json, the pager also prints each page as it arrives, as part of one JSON document.  So
- * only one page is in memory at a time. */
+
+/* Fetches a list of keys or of past changes, one page at a time.  The cursor keeps all pages at the
+ * revision of the first. */
 struct pager {
     /* The caller sets either `range` to list keys, or `history` to list changes. */
     struct holdfast_range *range;
     struct holdfast_history *history;
-    /* The last page that was fetched successfully, or NULL.  The caller frees it at the end. */
-    struct holdfast_result *page;
+    const struct holdfast_call *call; /* NULL stands for the session's. */
+    /* The last page that was fetched successfully, and the result that failed, or NULL. */
+    struct holdfast_result *page, *failure;
     uint64_t count;
-    /* The store's revision when the first page was read.  The JSON document reports it as
-     * "revision".  The output includes all writes up to that revision. */
+    /* The store's revision when the first page was read.  The pages include all writes up to that
+     * revision. */
     uint64_t revision;
     /* With --output=json: whether the start of the document, such as {"kvs":[, has been printed,
      * and whether any item has been printed after it. */
     bool json_started, has_items;
     int status;
 };
-/* Fetches the next page into `pager->page`.  Returns false when there are no more pages.  After an
- * error, it prints the error, stores the exit status in `pager->status`, and returns false too. */
-bool pager_next(struct session *session, struct pager *pager);
+/* Fetches the next page into `pager->page`.  Returns false after the last page, and on failure. */
+bool pager_next(const struct session *session, struct pager *pager);
+/* Reports the failure now.  Gives `compacted_hint` if a compaction has interrupted a list. */
+void pager_report(struct session *session, struct pager *pager, const char *compacted_hint);
+/* Frees the page, reports a failure unless that has been done, and returns the exit status. */
+int pager_finish(struct session *session, struct pager *pager);
+/* Like pager_next, for a command that prints the pages.  Stops at --limit, and reports a failure at
+ * once.  With --output=json, prints each page as it arrives, as part of one JSON document. */
+bool pager_show_next(struct session *session, struct pager *pager);
 /* Closes the array of items in the JSON output, and prints the fields that follow it, such as
  * "count" and "revision".  The caller may add more fields, and must print the closing brace. */
 void pager_print_end(const struct pager *pager);

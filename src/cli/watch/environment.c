@@ -6,6 +6,7 @@
 #include <base/encoding/text.h>
 #include <base/panic.h>
 #include <base/slice.h>
+#include <cli/session/output.h>
 
 #include <ctype.h>
 #include <fnmatch.h>
@@ -176,22 +177,17 @@ static bool read_entries(const struct session *session, struct holdfast_bytes pr
                          struct error_text *why)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
-    struct holdfast_result *page = NULL;
+    struct pager pager = { .range = &range };
     bool ok = true;
     range.prefix = prefix;
-    while (ok && (page == NULL || page->more)) {
-        range.cursor = page != NULL ? page->cursor : NULL;
-        struct holdfast_result *next = holdfast_list(session->db, &range, &session->call);
-        holdfast_result_free(page);
-        page = next;
-        if (page->error != HOLDFAST_OK) {
-            *failure = page;
-            return false;
-        }
-        for (size_t i = 0; ok && i < page->n_kvs; i++)
-            ok = add_entry(out, prefix.size, session->flags.keep_case, &page->kvs[i], why);
+    while (ok && pager_next(session, &pager))
+        for (size_t i = 0; ok && i < pager.page->n_kvs; i++)
+            ok = add_entry(out, prefix.size, session->flags.keep_case, &pager.page->kvs[i], why);
+    holdfast_result_free(pager.page);
+    if (pager.failure != NULL) {
+        *failure = pager.failure;
+        return false;
     }
-    holdfast_result_free(page);
     if (ok && out->n_entries == 0) {
         char *shown = quoted(prefix);
         ok = reject(why, "no key begins with %s; to see which prefixes exist, run: holdfast usage",
