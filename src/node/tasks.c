@@ -3,6 +3,7 @@
 
 #include <base/arithmetic.h>
 #include <node/apply/apply_log.h>
+#include <node/draining.h>
 #include <node/events.h>
 #include <node/health/health_reports.h>
 #include <node/health/latency.h>
@@ -40,7 +41,6 @@
 #include <node/requests/writes/state_clock.h>
 #include <node/requests/writes/writes.h>
 #include <node/shared/peers.h>
-#include <node/shutdown.h>
 #include <node/snapshot/defragmenter.h>
 #include <node/snapshot/log_compaction.h>
 #include <node/snapshot/snapshot_fetch.h>
@@ -244,7 +244,7 @@ static const struct node_task TASKS[] = {
     { .start = reads_start, .run = reads_run },
     /* A shutdown hands over the leadership.  This task must run after writes_run, so that
      * the leader proposes its last writes first. */
-    { .run = shutdown_run, .deadline = shutdown_deadline, .runs_on_witness = true },
+    { .run = draining_run, .deadline = draining_deadline, .runs_on_witness = true },
 
     /* apply_flush comes after the tasks above, because any of them may ask for a flush of the
      * state. */

@@ -200,7 +200,7 @@ struct node {
         uint64_t greet_ms;    /* greetings.c */
         uint64_t clock_ms;    /* state_clock.c */
         uint64_t count_ms;    /* quota_count.c: UINT64_MAX while an entry is in flight */
-        uint64_t stop_ms;     /* shutdown.c: waits for pending requests until this time */
+        uint64_t stop_ms;     /* draining.c: waits for pending requests until this time */
         bool out_of_time;     /* `stop_ms` has passed, and all pending requests were failed. */
     } timers;
 

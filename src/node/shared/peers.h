@@ -77,7 +77,7 @@ struct peer {
      * snapshot request includes this checksum, so that the peer creates a new snapshot instead of
      * resending the damaged one. */
     uint64_t damaged_snapshot;
-    /* No new snapshot is created for the peer before this time (snapshot_send.c). */
+    /* No new snapshot is created for the peer before this time (follower_transfers.c). */
     uint64_t next_snapshot_ms;
     const char *snapshot_refusal; /* Why its last request for a snapshot was refused, or NULL. */
 

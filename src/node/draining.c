@@ -1,5 +1,5 @@
-/* shutdown.c - lets the pending requests finish before the node stops. */
-#include <node/shutdown.h>
+/* draining.c - lets the pending requests finish before the node stops. */
+#include <node/draining.h>
 
 #include <node/health/leadership.h>
 #include <node/node.h>
@@ -33,7 +33,7 @@ bool node_stopped(const struct node *node)
            is_flushed;
 }
 
-void shutdown_run(struct node *node)
+void draining_run(struct node *node)
 {
     if (!node->modes.stopping || node->timers.out_of_time)
         return;
@@ -46,7 +46,7 @@ void shutdown_run(struct node *node)
     }
 }
 
-uint64_t shutdown_deadline(const struct node *node)
+uint64_t draining_deadline(const struct node *node)
 {
     return node->modes.stopping && !node->timers.out_of_time ? node->timers.stop_ms : UINT64_MAX;
 }
