@@ -1,5 +1,5 @@
 /* auth_store.h - applies commands about roles and tokens, and checks the permissions of other
- * commands. */
+ * commands.  The files of this folder implement this interface together. */
 #ifndef STATEMACHINE_AUTH_AUTH_STORE_H
 #define STATEMACHINE_AUTH_AUTH_STORE_H
 
