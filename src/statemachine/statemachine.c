@@ -136,25 +136,19 @@ static enum err load_divergence(struct statemachine *sm)
     return ERR_CORRUPT;
 }
 
-static enum err load_last_backup(struct statemachine *sm)
+/* Loads the rows that a state may lack. */
+static enum err load_optional(struct statemachine *sm)
 {
-    enum err err = tables_get_number(&sm->mvcc.tables, BACKUP_ROW, &sm->last_backup_ms);
-    return err == ERR_NOT_FOUND ? OK : err;
-}
-
-static enum err load_applied_time(struct statemachine *sm)
-{
-    uint64_t index;
-    enum err err = tables_get_number(&sm->mvcc.tables, META_STAMP_INDEX, &index);
-    if (err == OK && index == sm->applied)
-        err = tables_get_number(&sm->mvcc.tables, META_STAMP, &sm->applied_time_ms);
-    return err == ERR_NOT_FOUND ? OK : err;
-}
-
-static enum err load_protections(struct statemachine *sm)
-{
-    enum err err = tables_get_number(&sm->mvcc.tables, PROTECTIONS_ROW, &sm->protections);
+    struct tables *tables = &sm->mvcc.tables;
+    uint64_t stamp_index;
+    enum err err = tables_get_number(tables, BACKUP_ROW, &sm->last_backup_ms);
+    if (err == OK || err == ERR_NOT_FOUND)
+        err = tables_get_number(tables, PROTECTIONS_ROW, &sm->protections);
     sm->stored_protections = sm->protections;
+    if (err == OK || err == ERR_NOT_FOUND)
+        err = tables_get_number(tables, META_STAMP_INDEX, &stamp_index);
+    if (err == OK && stamp_index == sm->applied)
+        err = tables_get_number(tables, META_STAMP, &sm->applied_time_ms);
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
@@ -270,9 +264,9 @@ static void recompute_meta_digest(struct statemachine *sm)
 enum err statemachine_new(struct state_store *store, struct statemachine **out)
 {
     enum err (*const loaders[])(struct statemachine *) = {
-        load_meta,        load_divergence,    members_load, auth_store_load,  leases_load,
-        idempotency_load, configuration_load, jump_load,    load_last_backup, import_load,
-        load_protections, load_applied_time,  quotas_load,
+        load_meta,   load_divergence,  members_load,       auth_store_load,
+        leases_load, idempotency_load, configuration_load, jump_load,
+        import_load, load_optional,    quotas_load,
     };
     struct statemachine *sm = memory_new(sizeof *sm);
     enum err err = OK;
@@ -387,11 +381,8 @@ uint64_t statemachine_swept(const struct statemachine *sm)
     return sm->mvcc.swept;
 }
 
-/* Returns the revision up to which compacted versions have been deleted on disk.
- *
- * `mvcc.swept` is that revision in memory, and each flush copies it to `durable_swept`.  But if a
- * compaction had nothing to delete, no flush follows, and `durable_swept` lags behind.  So return
- * `mvcc.swept` whenever there are no unflushed changes. */
+/* Each flush copies `mvcc.swept` to `durable_swept`.  But if a compaction had nothing to delete, no
+ * flush follows, and `durable_swept` lags behind.  So return `mvcc.swept` if all is flushed. */
 uint64_t statemachine_durable_swept(const struct statemachine *sm)
 {
     bool is_all_flushed = sm->mvcc.tables.open.n == 0 && !sm->is_flushing;

@@ -97,14 +97,6 @@ static enum err follow_link(struct mvcc *mvcc, struct change_search *search,
     return OK;
 }
 
-static bool matches(const struct change_search *search, uint64_t *work)
-{
-    uint64_t cost = 0;
-    bool is_match = search->pattern == NULL || mvcc_matches(search->pattern, search->key, &cost);
-    work_spend(work, cost);
-    return is_match;
-}
-
 /* Two lookups are quicker than two walks. */
 static enum err look_up_key(struct mvcc *mvcc, struct change_search *search, uint64_t *work)
 {
@@ -112,7 +104,7 @@ static enum err look_up_key(struct mvcc *mvcc, struct change_search *search, uin
     search->key = search->lower;
     search->n_walks = N_INDEXES;
     search->walk.ended = true;
-    enum err err = matches(search, work)
+    enum err err = mvcc_selects(search->pattern, search->key, work)
                        ? mvcc_find_link(mvcc, mvcc_end(mvcc), search->key, &latest, work)
                        : OK;
     search->link = latest.at;
@@ -128,8 +120,7 @@ static enum err next_key(struct mvcc *mvcc, struct change_search *search, uint64
         err = walk_next(walk);
     } else {
         const struct walk_range range = { .lower = search->lower, .upper = search->upper };
-        if (walk->tables != NULL)
-            walk_close(walk);
+        walk_close(walk);
         err = walk_open(walk, &mvcc->tables, INDEXES[search->n_walks], &range);
         search->n_walks++;
         mvcc_spend(mvcc, work, WORK_LOOKUP);
@@ -140,7 +131,7 @@ static enum err next_key(struct mvcc *mvcc, struct change_search *search, uint64
         return err;
     mvcc_spend(mvcc, work, WORK_ROW + key_extra_work(walk->key));
     search->key = walk->key;
-    if (walk->is_tombstone || !matches(search, work))
+    if (walk->is_tombstone || !mvcc_selects(search->pattern, search->key, work))
         return OK;
     bool is_valid = walk->table == TABLE_KEYS ? index_row_decode(walk->row, &latest)
                                               : position_decode(walk->row, &latest.at);
@@ -173,7 +164,6 @@ enum err change_search_run(struct mvcc *mvcc, struct change_search *search, stru
 
 void change_search_fini(struct change_search *search)
 {
-    if (search->walk.tables != NULL)
-        walk_close(&search->walk);
+    walk_close(&search->walk);
     free(search->found);
 }

@@ -10,13 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct known_count known_count_copy(const struct known_count *count)
-{
-    return (struct known_count){ blob_ref(count->lower), blob_ref(count->upper), count->view,
-                                 count->n };
-}
-
-void known_count_clear(struct known_count *count)
+static void known_count_clear(struct known_count *count)
 {
     blob_unref(count->lower);
     blob_unref(count->upper);

@@ -66,14 +66,10 @@ const struct known_count *count_cache_find(const struct count_cache *cache, stru
                                            uint64_t horizon);
 /* Takes ownership of the bounds in `count`, and adds it.  A full cache drops its oldest entry. */
 void count_cache_add(struct count_cache *cache, struct known_count count);
-/* Removes the entry from which `copy` was made by known_count_copy, if the cache still has it. */
+/* Removes the entry whose blobs `copy` shares, if the cache still has it. */
 void count_cache_remove(struct count_cache *cache, const struct known_count *copy);
 void count_cache_clear(struct count_cache *cache);
 
-/* Returns a copy that holds its own references to the blobs `count->lower` and `count->upper`.
- * Release the copy with known_count_clear. */
-struct known_count known_count_copy(const struct known_count *count);
-void known_count_clear(struct known_count *count);
 void count_progress_free(struct count_progress *progress); /* Does nothing for NULL. */
 
 #endif

@@ -88,7 +88,8 @@ static void begin_correction(const struct counting *counting, struct count_progr
     if (cached == NULL)
         return;
     bool is_cached_older = kv_position_before(cached->view, counting->view);
-    progress->cached = known_count_copy(cached);
+    progress->cached = (struct known_count){ blob_ref(cached->lower), blob_ref(cached->upper),
+                                             cached->view, cached->n };
     progress->next_change = is_cached_older ? cached->view : counting->view;
     progress->changes_end = is_cached_older ? counting->view : cached->view;
 }

@@ -105,12 +105,9 @@ static enum err follow_links(struct reading *reading)
 static bool is_selected(struct reading *reading, struct slice key)
 {
     const struct history_query *query = reading->query;
-    uint64_t cost = 0;
-    bool selected = slice_has_prefix(key, query->prefix) && slice_compare(key, query->start) >= 0 &&
-                    (query->end.size == 0 || slice_compare(key, query->end) < 0) &&
-                    (reading->pattern == NULL || mvcc_matches(reading->pattern, key, &cost));
-    work_spend(reading->work, cost);
-    return selected;
+    return slice_has_prefix(key, query->prefix) &&
+           kv_range_contains(query->start, query->end, key) &&
+           mvcc_selects(reading->pattern, key, reading->work);
 }
 
 static enum err visit(struct reading *reading, const struct walk *walk)

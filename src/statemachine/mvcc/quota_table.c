@@ -89,9 +89,7 @@ static void touch(struct quota_table *table, struct quota *quota)
     table->touched = quota;
 }
 
-/* Adds `change` to the net effect on the quota of `key`.  Returns that quota, or NULL. */
-static struct quota *add_change(struct quota_table *table, struct slice key,
-                                struct quota_use change)
+struct quota *quota_table_plan(struct quota_table *table, struct slice key, struct quota_use change)
 {
     struct quota *quota = change.bytes != 0 ? quota_table_find(table, key) : NULL;
     if (quota != NULL) {
@@ -103,17 +101,12 @@ static struct quota *add_change(struct quota_table *table, struct slice key,
 
 void quota_table_note(struct quota_table *table, struct slice key, struct quota_use change)
 {
-    struct quota *quota = add_change(table, key, change);
+    struct quota *quota = quota_table_plan(table, key, change);
     if (quota == NULL ||
         (quota->cursor != NULL && slice_compare(key, blob_slice(quota->cursor)) >= 0))
         return;
     add_use(&quota->use, change);
     quota->is_unsaved = true;
-}
-
-void quota_table_plan(struct quota_table *table, struct slice key, struct quota_use change)
-{
-    add_change(table, key, change);
 }
 
 void quota_table_forget_plan(struct quota_table *table)

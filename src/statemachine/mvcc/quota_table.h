@@ -80,8 +80,10 @@ MUST_CHECK enum err quota_table_count(struct quota_table *table, struct quota *q
 
 /* Records that `key` was created, resized or deleted. */
 void quota_table_note(struct quota_table *table, struct slice key, struct quota_use change);
-/* Like quota_table_note, for a change that is only planned: it affects quota.change alone. */
-void quota_table_plan(struct quota_table *table, struct slice key, struct quota_use change);
+/* Like quota_table_note, for a change that is only planned: it affects quota.change alone.
+ * Returns the quota that it affects, or NULL. */
+struct quota *quota_table_plan(struct quota_table *table, struct slice key,
+                               struct quota_use change);
 /* Zeroes each quota.change.  Call this between planning changes and making them. */
 void quota_table_forget_plan(struct quota_table *table);
 /* Ends the current entry. */

@@ -277,14 +277,6 @@ static bool only_counts(const struct list_query *query)
     return query->count_only && query->filter == NULL;
 }
 
-static bool matches(struct listing *listing, struct slice key)
-{
-    uint64_t cost;
-    bool is_match = mvcc_matches(listing->pattern, key, &cost);
-    work_spend(listing->work, cost);
-    return is_match;
-}
-
 /* Adds the current key of `walk` to the result, if the key exists at the listed revision and
  * matches the query.  `walk` is one of the listing's two iterators: `live` for the keys that exist
  * now, or `deleted` for the keys that have been deleted. */
@@ -295,7 +287,7 @@ static enum err visit(struct listing *listing, const struct walk *walk)
     enum err err = OK;
     if (walk->is_tombstone || mvcc_is_in_deleting_range(listing->mvcc, listing->view, walk->key))
         return OK;
-    if (listing->pattern != NULL && !matches(listing, walk->key))
+    if (!mvcc_selects(listing->pattern, walk->key, listing->work))
         return OK;
     if (walk->range.keys_only) {
         listing->result->n++;

@@ -15,10 +15,8 @@
 
 #include <string.h>
 
-/* Sets the time to be stored with a new revision to `entry_ms`, the time stamp of its log entry,
- * but not earlier than the time of the previous revision.
- *
- * That lower bound does not apply if the previous revision is compacted, or the entry is a step. */
+/* A revision's time is not earlier than that of the previous revision.  That lower bound does not
+ * apply if the previous revision is compacted, or the entry is a step. */
 void mvcc_set_time(struct mvcc *mvcc, uint64_t entry_ms)
 {
     bool is_bounded = mvcc->revision > mvcc->compacted && !mvcc->steps.is_unsaved;

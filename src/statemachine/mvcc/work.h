@@ -60,6 +60,15 @@ static inline const struct pattern *mvcc_compile(struct slice match, struct patt
     return buf;
 }
 
+/* Returns true if `pattern`, a result of mvcc_compile, is NULL or matches `key`. */
+static inline bool mvcc_selects(const struct pattern *pattern, struct slice key, uint64_t *work)
+{
+    uint64_t cost = 0;
+    bool is_match = pattern == NULL || mvcc_matches(pattern, key, &cost);
+    work_spend(work, cost);
+    return is_match;
+}
+
 /* Subtracts from the time budget `*work` the cost of moving `walk` past its current key. */
 static inline void mvcc_spend_move(struct mvcc *mvcc, const struct walk *walk, uint64_t *work)
 {
