@@ -289,7 +289,7 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
     enum err err = apply_entry(sm, entry, work, result, done);
     tables_end_read(&sm->mvcc.tables);
     if (err == OK)
-        err = leases_store_error(sm);
+        err = sm->lease_error;
     if (err != OK) {
         sm->failed = true;
         *done = false;

@@ -164,7 +164,7 @@ static enum err append_change(struct statemachine *sm, const struct kv_item *cha
     if (change->version != 0)
         err = mvcc_put(mvcc, change->key, before, change->value, change->lease, &after, work);
     else if (before != NULL)
-        mvcc_delete(mvcc, change->key, before, work);
+        mvcc_delete(mvcc, change->key, before, DELETE_REQUESTED, work);
     if (err == OK)
         note_change(sm, change->key, before, change->version != 0 ? &after : NULL);
     return err;

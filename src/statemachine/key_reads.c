@@ -12,6 +12,7 @@
 #include <base/panic.h>
 #include <base/slice.h>
 #include <raft/raft.h>
+#include <statemachine/lease/lease_keys.h>
 #include <statemachine/lease/lease_store.h>
 #include <statemachine/mvcc/changes.h>
 #include <statemachine/mvcc/clock_steps.h>
@@ -37,12 +38,6 @@
 #include <wire/command/command_program.h>
 #include <wire/kv.h>
 #include <wire/log_record.h>
-
-static enum err end_read(struct statemachine *sm, enum err err)
-{
-    tables_end_read(&sm->mvcc.tables);
-    return err;
-}
 
 void statemachine_begin_batch(struct statemachine *sm)
 {
@@ -109,26 +104,28 @@ void statemachine_prefetch(struct statemachine *sm, const struct record *entry, 
     tables_end_read(tables);
 }
 
-static enum err skip_unless_lock_key(const void *sm, struct slice key, struct version *version,
+static enum err skip_unless_lock_key(const void *sm, struct slice key, struct version *,
                                      enum list_choice *choice)
 {
-    (void)version;
     *choice = leases_is_lock_key(sm, key) ? LIST_ADD : LIST_SKIP;
     return OK;
 }
 
-struct overdue_check {
+/* A search for an overdue key in a list, or in the deferred ranges among `ops`. */
+struct overdue_search {
     struct statemachine *sm;
     uint64_t clock_ms;
-    uint64_t *work;
+    struct due_cursor *cursor;
+    const struct kv_op *ops;
+    uint32_t n_ops;
+    uint64_t *work; /* The budget of the present step. */
 };
 
-static enum err fail_if_overdue(const void *arg, struct slice key, struct version *version,
-                                enum list_choice *choice)
+static enum err fail_if_overdue(const void *arg, struct slice, struct version *version,
+                                enum list_choice *)
 {
-    const struct overdue_check *check = arg;
-    (void)key, (void)choice;
-    return leases_refuse_overdue(check->sm, version->row.lease, check->clock_ms, check->work);
+    const struct overdue_search *search = arg;
+    return leases_refuse_overdue(search->sm, version->row.lease, search->clock_ms, search->work);
 }
 
 enum err statemachine_list(struct statemachine *sm, struct kv_position view,
@@ -136,7 +133,7 @@ enum err statemachine_list(struct statemachine *sm, struct kv_position view,
                            uint64_t *work)
 {
     struct list_query filtered = *query;
-    const struct overdue_check check = { sm, query->overdue_ms, work };
+    const struct overdue_search search = { sm, query->overdue_ms, .work = work };
     if (list_query_is_plain_count(query))
         return end_read(sm, mvcc_count(&sm->mvcc, view, query, result, work));
     if (query->locks_only) {
@@ -144,7 +141,7 @@ enum err statemachine_list(struct statemachine *sm, struct kv_position view,
         filtered.arg = sm;
     } else if (query->overdue_ms != 0) {
         filtered.filter = fail_if_overdue;
-        filtered.arg = &check;
+        filtered.arg = &search;
     }
     return end_read(sm, mvcc_list(&sm->mvcc, view, &filtered, result, work));
 }
@@ -167,14 +164,8 @@ enum err statemachine_history(struct statemachine *sm, const struct history_quer
 
 enum err statemachine_read_lease(struct statemachine *sm, uint64_t id, struct lease *out)
 {
-    /* `ending_lease` is a lease that has ended, but whose keys are still being deleted.  Reads
-     * already treat those keys as gone, so report the lease as gone too. */
+    /* Like statemachine_lease, report a lease as gone while its keys are being deleted. */
     return id == sm->mvcc.ending_lease ? ERR_NO_LEASE : end_read(sm, leases_read(sm, id, out));
-}
-
-enum err statemachine_read_next_lease(struct statemachine *sm, uint64_t id, struct lease *out)
-{
-    return end_read(sm, leases_read_next(sm, id, out));
 }
 
 enum err statemachine_key_lease(struct statemachine *sm, uint64_t id, struct key_lease *out)
@@ -200,27 +191,10 @@ enum err statemachine_refuse_overdue(struct statemachine *sm, uint64_t id, uint6
     return end_read(sm, leases_refuse_overdue(sm, id, clock_ms, &(uint64_t){ 0 }));
 }
 
-enum err statemachine_visit_overdue(struct statemachine *sm, uint64_t clock_ms,
-                                    struct due_cursor *cursor, overdue_key_fn *fn, void *arg,
-                                    uint64_t *work)
-{
-    return end_read(sm, leases_visit_overdue(sm, clock_ms, cursor, fn, arg, work));
-}
-
 static bool is_deferred_range(const struct kv_op *op)
 {
     return op->deferrable && op->scope != SCOPE_KEY && op->as_of == 0;
 }
-
-/* A search for an overdue key in the deferred ranges among `ops`. */
-struct overdue_search {
-    struct statemachine *sm;
-    uint64_t clock_ms;
-    struct due_cursor *cursor;
-    const struct kv_op *ops;
-    uint32_t n_ops;
-    uint64_t *work; /* The budget of the present step. */
-};
 
 static enum err refuse_if_in_range(void *arg, struct slice key)
 {
@@ -232,12 +206,11 @@ static enum err refuse_if_in_range(void *arg, struct slice key)
     return OK;
 }
 
-static enum err pass_unless_overdue(const void *arg, struct slice, struct version *version,
+static enum err pass_unless_overdue(const void *arg, struct slice key, struct version *version,
                                     enum list_choice *choice)
 {
     const struct overdue_search *search = arg;
-    enum err err =
-        leases_refuse_overdue(search->sm, version->row.lease, search->clock_ms, search->work);
+    enum err err = fail_if_overdue(arg, key, version, choice);
     if (err == OK)
         search->cursor->last_key = version->row.at;
     *choice = LIST_SKIP;
@@ -295,9 +268,10 @@ static enum err refuse_overdue_in(struct statemachine *sm, uint64_t clock_ms,
     uint64_t left;
     struct overdue_search search = { sm, clock_ms, cursor, ops, n_ops, &left };
     enum err err;
+    statemachine_begin_batch(sm);
     do {
         left = WORK_TURN;
-        err = leases_visit_overdue(sm, clock_ms, cursor, refuse_if_in_range, &search, &left);
+        err = statemachine_visit_overdue(sm, clock_ms, cursor, refuse_if_in_range, &search, &left);
         work_spend(work, WORK_TURN - left);
         if (err != OK || cursor->has_ended)
             break;
@@ -305,7 +279,8 @@ static enum err refuse_overdue_in(struct statemachine *sm, uint64_t clock_ms,
         err = walk_ranges(&search);
         work_spend(work, WORK_TURN - left);
     } while (err == OK && !cursor->has_ended && *work > 0);
-    return end_read(sm, err);
+    statemachine_end_batch(sm);
+    return err;
 }
 
 enum err statemachine_refuse_overdue_in_list(struct statemachine *sm, uint64_t clock_ms,
@@ -331,22 +306,10 @@ enum err statemachine_refuse_overdue_in_txn(struct statemachine *sm, uint64_t cl
     return has_range ? refuse_overdue_in(sm, clock_ms, cursor, txn.ops, txn.n, work) : OK;
 }
 
-enum err statemachine_find_next_key_expiry(struct statemachine *sm, uint64_t *work)
-{
-    return end_read(sm, leases_find_next_key_expiry(sm, work));
-}
-
-enum err statemachine_list_due_keys(struct statemachine *sm, uint64_t clock_ms,
-                                    struct due_cursor *cursor, struct encoded_items *keys,
-                                    uint64_t *work)
-{
-    return end_read(sm, leases_list_due_keys(sm, clock_ms, cursor, keys, work));
-}
-
 enum err statemachine_lease_keys(struct statemachine *sm, uint64_t id, struct slice after,
                                  struct list_result *result, uint64_t *work)
 {
-    return end_read(sm, leases_list_keys(sm, id, after, PAGE_BYTES_MAX, result, work));
+    return end_read(sm, lease_keys_list(&sm->mvcc, id, after, PAGE_BYTES_MAX, result, work));
 }
 
 enum err statemachine_authorize_lease(struct statemachine *sm, uint64_t id, uint64_t token,

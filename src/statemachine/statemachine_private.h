@@ -20,6 +20,7 @@
 #include <raft/raft.h>
 #include <statemachine/mvcc/mvcc.h>
 #include <statemachine/mvcc/read_costs.h>
+#include <statemachine/mvcc/tables.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_charges.h>
 #include <statemachine/statemachine_members.h>
@@ -164,6 +165,9 @@ struct statemachine {
     /* True after applying has failed, perhaps in the middle of an entry.  The state in memory may
      * then be inconsistent, so it is never flushed again. */
     bool failed;
+    /* The first read error of a function that cannot return it, such as leases_move, or OK.  It is
+     * never cleared. */
+    enum err lease_error;
     bool urgent; /* True if the write buffer has a change that should be flushed without delay. */
 
     /* ---- fields for the log entry that is being applied */
@@ -171,8 +175,7 @@ struct statemachine {
     raft_term term;
     /* The lease clock at this entry.  It is the same on all nodes. */
     uint64_t entry_clock_ms;
-    /* The total duration of all leader elections that `entry_clock_ms` includes.  Clients cannot
-     * send keepalives during an election, so this time does not count against their leases. */
+    /* The part of `entry_clock_ms` that has passed in elections (statemachine_election_ms). */
     uint64_t entry_election_ms;
     struct program_state *program;
     /* The key count (mvcc.keys) and the checksum of the rows (mvcc.tables.sum) before the entry
@@ -205,6 +208,13 @@ struct statemachine {
 static inline bool is_store_error(enum err err)
 {
     return err == ERR_CORRUPT || err == ERR_IO;
+}
+
+/* Ends the store's read transaction (tables_end_read), and returns `err`. */
+static inline enum err end_read(struct statemachine *sm, enum err err)
+{
+    tables_end_read(&sm->mvcc.tables);
+    return err;
 }
 
 /* Returns a checksum of the replicated state that is kept in fields of `sm` instead of in tables.

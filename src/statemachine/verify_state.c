@@ -16,7 +16,10 @@
 #include <base/limits.h>
 #include <base/slice.h>
 #include <statemachine/auth/auth_store.h>
+#include <statemachine/lease/lease_keys.h>
+#include <statemachine/lease/lease_private.h>
 #include <statemachine/lease/lease_store.h>
+#include <statemachine/lease/own_leases.h>
 #include <statemachine/mvcc/authors.h>
 #include <statemachine/mvcc/clock_steps.h>
 #include <statemachine/mvcc/mvcc.h>
@@ -67,22 +70,35 @@ bool statemachine_row_decodes(enum state_table table, struct slice key, struct s
     }
 }
 
-/* Records that TABLE_LEASE_KEYS should have a row that binds `key` to `lease`, by adding that row's
- * checksum to `lease_keys_balance`.  Each row found in that table subtracts its checksum, so a
- * missing row leaves the balance nonzero.
- *
- * Returns ERR_CORRUPT if the lease is missing or claims to have no keys. */
+/* Records in `lease_keys_balance` that TABLE_LEASE_KEYS should have a row that binds `key` to
+ * `lease`.  Returns ERR_CORRUPT if the lease is missing or claims to have no keys. */
 static enum err expect_binding(struct check *check, uint64_t lease, struct slice key)
 {
-    unsigned char buf[LEASE_ID_SIZE + KEY_SIZE_MAX];
-    big_endian_put(buf, lease, LEASE_ID_SIZE);
-    slice_copy(buf + LEASE_ID_SIZE, key);
-    check->lease_keys_balance +=
-        row_checksum(TABLE_LEASE_KEYS, slice_of(buf, LEASE_ID_SIZE + key.size), slice_text(""));
+    check->lease_keys_balance += lease_keys_checksum(lease, key);
     check->leased_keys++;
     struct lease found;
     enum err err = leases_read(check->sm, lease, &found);
     return err == ERR_NO_LEASE || (err == OK && found.n_keys == 0) ? ERR_CORRUPT : err;
+}
+
+/* An expired key leaves its row in TABLE_LEASE_KEYS behind, until its orphaned lease is removed
+ * (own_leases.h).  Such rows are not damage, so this adds their checksums to the balance too. */
+static enum err expect_orphaned_bindings(struct check *check)
+{
+    struct statemachine *sm = check->sm;
+    struct own_lease own = { 0 };
+    enum err err = OK;
+    while (err == OK && sm->leases->own.totals.n_orphaned > 0) {
+        size_t n_copies = tables_copy_count(&sm->mvcc.tables);
+        struct bound_key key = { .is_gone = false };
+        err = own_leases_next(&sm->leases->own, own.id, &own);
+        if (err == OK && !own.is_unused)
+            err = key_expiry_find_key(sm, own.id, &key, &(uint64_t){ UINT64_MAX });
+        if (err == OK && key.is_gone)
+            check->lease_keys_balance += lease_keys_checksum(own.id, key.name);
+        tables_free_copies_since(&sm->mvcc.tables, n_copies);
+    }
+    return err == ERR_NOT_FOUND ? OK : err;
 }
 
 /* Returns a checksum that identifies one change in the history: the put or delete of `key` at the
@@ -229,7 +245,6 @@ enum err statemachine_verify(struct statemachine *sm)
 {
     struct mvcc *mvcc = &sm->mvcc;
     struct check check = { .sm = sm, .expected_offset = mvcc->compacted_offset };
-    uint64_t orphaned_bindings = 0;
     enum err err = OK;
     auth_store_save_clock(sm);
     for (check.table = 0; err == OK && check.table < STATE_TABLES; check.table++)
@@ -242,7 +257,9 @@ enum err statemachine_verify(struct statemachine *sm)
     if (err == OK)
         err = tables_for_each(&mvcc->tables, TABLE_REVISIONS, check_change, &check);
     if (err == OK)
-        err = leases_verify(sm, &orphaned_bindings);
+        err = own_leases_verify(&sm->leases->own);
+    if (err == OK)
+        err = expect_orphaned_bindings(&check);
     if (err == OK)
         err = quota_table_verify(&mvcc->quotas, &mvcc->tables);
     tables_end_read(&mvcc->tables);
@@ -250,12 +267,7 @@ enum err statemachine_verify(struct statemachine *sm)
     statemachine_count_leases(sm, &leased_keys);
     bool totals_agree = check.sum == mvcc->tables.sum && check.keys == mvcc->keys &&
                         check.data_bytes == mvcc->data_bytes && check.prepaid == mvcc->prepaid;
-    /* Each key with a lease has added a checksum to `lease_keys_balance`, and its row in
-     * TABLE_LEASE_KEYS has subtracted the same checksum.  But an expired key can leave its row
-     * behind for a while.  `orphaned_bindings` is what such rows have subtracted, so add it
-     * back. */
-    bool leases_agree =
-        check.lease_keys_balance + orphaned_bindings == 0 && check.leased_keys == leased_keys;
+    bool leases_agree = check.lease_keys_balance == 0 && check.leased_keys == leased_keys;
     bool history_is_intact = check.expected_offset == mvcc->offset && check.link_balance == 0 &&
                              check.versions_balance == 0;
     if (err != OK)

@@ -1,8 +1,5 @@
 /* own_leases.c - stores the leases that belong to one key each, and their deadlines.
  *
- * A transaction that deletes a key may still fail, and the rollback must then give the key its old
- * deadline back.  So a lease that loses its key is only marked as *unused*.
- *
  * One log entry can delete millions of keys, so a list of the unused leases might not fit in
  * memory.  They form a stack on disk instead, linked by `next_unused`.  A rollback undoes the
  * newest change first, so it pops the leases that it needs from the top.
@@ -18,12 +15,13 @@
 
 #include <base/arithmetic.h>
 #include <base/limits.h>
-#include <base/slice.h>
+#include <statemachine/lease/lease_keys.h>
 #include <statemachine/mvcc/read_costs.h>
 #include <statemachine/mvcc/rows.h>
 #include <statemachine/mvcc/tables.h>
 #include <statemachine/mvcc/tombstones.h>
 #include <statemachine/mvcc/work.h>
+#include <statemachine/mvcc/write_buffer.h>
 #include <statemachine/statemachine.h>
 #include <storage/state_store.h>
 #include <wire/checksum.h>
@@ -35,11 +33,6 @@ enum {
     SECTION_SIZE = LEASE_ID_SIZE + 1,
     TOTALS_SIZE = 32,
     TOTALS_SIZE_WITHOUT_ORPHANS = 24,
-    /* Two leases count as neighbours if the sequence numbers in their ids (own_lease_id) differ by
-     * at most this much.  Neighbours are probably stored in the same LMDB page, because rows are
-     * sorted by id.  So for neighbours, the write buffer expects its flush to rewrite fewer
-     * pages. */
-    NEIGHBOUR_DISTANCE = 2,
 };
 
 /* ---- rows */
@@ -129,10 +122,24 @@ static void save_totals(struct own_leases *all, struct own_totals totals)
     all->totals = totals;
 }
 
-static bool are_neighbours(uint64_t id, uint64_t other_id)
+/* Returns true if the sequence number in `id` (own_lease_id) is close to that of the lease that was
+ * written last.  Rows are sorted by id, so the rows of both leases probably share an LMDB page. The
+ * write buffer takes that as a hint when it estimates how many pages its flush will rewrite. */
+static bool is_near_last(const struct own_leases *all, uint64_t id)
 {
-    uint64_t one = id >> OWN_LEASE_RANDOM_BITS, other = other_id >> OWN_LEASE_RANDOM_BITS;
+    enum { NEIGHBOUR_DISTANCE = 2 };
+    uint64_t one = id >> OWN_LEASE_RANDOM_BITS,
+             other = all->last_written_id >> OWN_LEASE_RANDOM_BITS;
     return max_u64(one, other) - min_u64(one, other) <= NEIGHBOUR_DISTANCE;
+}
+
+void own_leases_save_binding(struct own_leases *all, uint64_t id, struct slice key, int change)
+{
+    struct write_buffer *open = &all->mvcc->tables.open;
+    bool wrote_adjacent_keys = open->writes_adjacent_keys;
+    open->writes_adjacent_keys = is_near_last(all, id);
+    lease_keys_save(all->mvcc, id, key, change);
+    open->writes_adjacent_keys = wrote_adjacent_keys;
 }
 
 /* Replaces the rows of a lease.  `before` is NULL for a new lease, and `after` is NULL to remove
@@ -147,7 +154,7 @@ static void save(struct own_leases *all, const struct own_lease *before,
     bool keeps_deadline =
         before != NULL && after != NULL && stored_deadline_ms(before) == stored_deadline_ms(after);
     bool wrote_adjacent_keys = tables->open.writes_adjacent_keys;
-    tables->open.writes_adjacent_keys = own_leases_is_near_last(all, id);
+    tables->open.writes_adjacent_keys = is_near_last(all, id);
     tables_replace(tables, TABLE_LEASES, lease_key(id, key), encode(before, old),
                    encode(after, row));
     if (before != NULL && !keeps_deadline)
@@ -175,11 +182,6 @@ enum err own_leases_get(struct own_leases *all, uint64_t id, struct own_lease *o
 bool own_leases_is_empty(const struct own_leases *all)
 {
     return all->totals.n_used == 0 && all->totals.first_unused == 0 && all->totals.n_orphaned == 0;
-}
-
-bool own_leases_is_near_last(const struct own_leases *all, uint64_t id)
-{
-    return are_neighbours(id, all->last_written_id);
 }
 
 uint64_t own_leases_start_ms(const struct own_leases *all, const struct own_lease *lease)
@@ -310,10 +312,12 @@ void own_leases_count_orphan(struct own_leases *all)
     save_totals(all, totals);
 }
 
-void own_leases_remove_orphan(struct own_leases *all, const struct own_lease *lease)
+void own_leases_remove_orphan(struct own_leases *all, const struct own_lease *lease,
+                              struct slice key)
 {
     struct own_totals totals = all->totals;
     totals.n_orphaned--;
+    own_leases_save_binding(all, lease->id, key, -1);
     save(all, lease, NULL);
     save_totals(all, totals);
 }
@@ -332,10 +336,8 @@ void own_leases_restart(struct own_leases *all, const struct own_lease *lease, u
     all->mvcc->charged += deadline_charge();
 }
 
-/* Restarts the countdown of every lease.  There may be millions, too many to rewrite here.  So this
- * function just stores `now_ms` in `all_restarted_ms`.  A lease's countdown runs from the later of
- * that field and its own `started_ms`.  The lease's stored deadline is corrected later, when the
- * expiry code reaches it. */
+/* There may be millions of leases, too many to rewrite here.  So this just stores `now_ms` for
+ * own_leases_start_ms.  A lease's stored deadline is corrected when the expiry code reaches it. */
 void own_leases_restart_all(struct own_leases *all, uint64_t now_ms)
 {
     struct own_totals totals = all->totals;

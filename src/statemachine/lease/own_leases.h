@@ -5,7 +5,7 @@
  *
  *   in use     The key exists and is bound to the lease.
  *   unused     A transaction has deleted the key or given it another lease.  The lease is kept in
- *              case that transaction fails and is rolled back.
+ *              case that transaction fails, and the rollback must give the key its deadline back.
  *   orphaned   The key has expired and was deleted.  The lease was left on disk, and is removed
  *              later.
  *
@@ -14,23 +14,20 @@
  * (src/node/requests/leases/expiry_backlog.h).
  *
  * Some functions document an expected error, such as ERR_NOT_FOUND.  Any other error means that the
- * store has failed.  All times are values of the lease clock (statemachine_lease_clock).
- * lease_store.c is the only user of this module. */
+ * store has failed.  All times are values of the lease clock (statemachine_lease_clock). */
 #ifndef STATEMACHINE_LEASE_OWN_LEASES_H
 #define STATEMACHINE_LEASE_OWN_LEASES_H
 
 #include <base/err.h>
+#include <base/slice.h>
 #include <statemachine/mvcc/mvcc.h>
 #include <statemachine/statemachine_leases.h>
 
 struct own_lease {
     uint64_t id, ttl_ms;
     uint64_t started_ms; /* When the key was put with this time to live, or last touched. */
-    /* True if the lease has lost its key, because the key was deleted or got another lease.  Unused
-     * leases are kept on a linked stack until they are removed.  `next_unused` is the id of the
-     * next lease on that stack, or 0 at the bottom. */
     bool is_unused;
-    uint64_t next_unused;
+    uint64_t next_unused; /* The id of the next lease on the stack of unused leases, or 0. */
 };
 
 struct own_leases {
@@ -39,10 +36,7 @@ struct own_leases {
     struct own_totals {
         /* The number of keys that exist and have a lease of their own. */
         uint64_t n_used;
-        /* The id of the top lease on the stack of unused leases, or 0 if the stack is empty.  A
-         * lease that loses its key is pushed on this stack instead of being deleted at once, so
-         * that a rollback of the transaction can pop it again.  own_leases_remove_unused empties
-         * the stack later. */
+        /* The id of the top lease on the stack of unused leases, or 0 if the stack is empty. */
         uint64_t first_unused;
         /* When all times to live were last restarted (own_leases_restart_all). */
         uint64_t all_restarted_ms;
@@ -65,16 +59,14 @@ MUST_CHECK enum err own_leases_verify(struct own_leases *all);
 MUST_CHECK enum err own_leases_get(struct own_leases *all, uint64_t id, struct own_lease *out);
 /* Reads the lease with the smallest id above `id`.  Returns ERR_NOT_FOUND if there is none. */
 MUST_CHECK enum err own_leases_next(struct own_leases *all, uint64_t id, struct own_lease *out);
-/* Returns true if no own lease is stored, not even one that has lost its key and is waiting
- * for own_leases_remove_unused or own_leases_remove_orphan. */
+/* Returns true if no own lease is stored, not even an unused or an orphaned one. */
 bool own_leases_is_empty(const struct own_leases *all);
-/* Returns true if `id` is close to the id of the lease that was written last.  The rows of the two
- * leases then probably share LMDB pages, which lowers the estimate of how many pages the next flush
- * will rewrite. */
-bool own_leases_is_near_last(const struct own_leases *all, uint64_t id);
 /* Returns the time from which the time to live of `lease` counts. */
 uint64_t own_leases_start_ms(const struct own_leases *all, const struct own_lease *lease);
 
+/* Like lease_keys_save.  Call this before writing the lease itself: that write sets
+ * `last_written_id`, and the estimate of the pages to rewrite needs the previous value. */
+void own_leases_save_binding(struct own_leases *all, uint64_t id, struct slice key, int change);
 /* Creates a lease for a key that is being put.  No lease with this id may exist. */
 void own_leases_create(struct own_leases *all, uint64_t id, uint64_t ttl_ms, uint64_t now_ms);
 /* Removes a lease that is in use, and decrements `totals.n_used`.  The lease's rows are deleted at
@@ -84,17 +76,16 @@ void own_leases_remove(struct own_leases *all, const struct own_lease *lease);
  * after deleting an expired key whose lease stays on disk, to be removed later.  The caller must
  * not roll back the key's deletion afterwards, because that would not restore the counts. */
 void own_leases_count_orphan(struct own_leases *all);
-/* Removes a lease that an expired key has left behind, and decrements `totals.n_orphaned`. */
-void own_leases_remove_orphan(struct own_leases *all, const struct own_lease *lease);
+/* Removes a lease that the expired `key` has left behind, together with its binding. */
+void own_leases_remove_orphan(struct own_leases *all, const struct own_lease *lease,
+                              struct slice key);
 /* Makes `lease` expire `ttl_ms` after `start_ms`.  This cannot be rolled back. */
 void own_leases_restart(struct own_leases *all, const struct own_lease *lease, uint64_t ttl_ms,
                         uint64_t start_ms);
 /* Gives every lease its full time to live again, counted from `now_ms`. */
 void own_leases_restart_all(struct own_leases *all, uint64_t now_ms);
 
-/* Call when the one key of `lease` is deleted or gets another lease.  A rollback may need `lease`
- * again, so it is not removed yet.  It is marked `is_unused`, and pushed on the stack of unused
- * leases. */
+/* Call when the key of `lease` is deleted or gets another lease.  Makes the lease unused. */
 void own_leases_release(struct own_leases *all, const struct own_lease *lease);
 /* Rolls back own_leases_release.  `lease` must be the top of the stack. */
 MUST_CHECK enum err own_leases_undo_release(struct own_leases *all, const struct own_lease *lease);

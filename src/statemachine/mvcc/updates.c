@@ -139,28 +139,16 @@ enum err mvcc_put(struct mvcc *mvcc, struct slice key, const struct index_row *b
     return OK;
 }
 
-static void append_delete(struct mvcc *mvcc, struct slice key, const struct index_row *before,
-                          bool expired, uint64_t *work)
+void mvcc_delete(struct mvcc *mvcc, struct slice key, const struct index_row *before,
+                 enum delete_cause cause, uint64_t *work)
 {
     struct change_row change = {
-        .key = key, .previous = before->at, .replaces = true, .expired = expired
+        .key = key, .previous = before->at, .replaces = true, .expired = cause == DELETE_EXPIRED
     };
     append(mvcc, &change, work);
     set_live(mvcc, key, before, NULL);
     add_deleted(mvcc, key, change.at);
     mvcc->last_delete = change.at;
-}
-
-void mvcc_delete(struct mvcc *mvcc, struct slice key, const struct index_row *before,
-                 uint64_t *work)
-{
-    append_delete(mvcc, key, before, false, work);
-}
-
-void mvcc_expire(struct mvcc *mvcc, struct slice key, const struct index_row *before,
-                 uint64_t *work)
-{
-    append_delete(mvcc, key, before, true, work);
 }
 
 /* ---- changes that an import from etcd inserts into old, compacted revisions

@@ -17,14 +17,12 @@
 MUST_CHECK enum err mvcc_put(struct mvcc *mvcc, struct slice key, const struct index_row *before,
                              struct slice value, uint64_t lease, struct index_row *after,
                              uint64_t *work);
+/* Watchers see whether a key was deleted because its time to live or its lease ran out. */
+enum delete_cause { DELETE_REQUESTED, DELETE_EXPIRED };
 /* Adds a delete of `key` to the next revision.  The key must exist, and `before` is its current row
  * in TABLE_KEYS. */
 void mvcc_delete(struct mvcc *mvcc, struct slice key, const struct index_row *before,
-                 uint64_t *work);
-/* Like mvcc_delete, for a key whose time to live or lease has run out.  Watchers see that reason.
- */
-void mvcc_expire(struct mvcc *mvcc, struct slice key, const struct index_row *before,
-                 uint64_t *work);
+                 enum delete_cause cause, uint64_t *work);
 /* A callback that mvcc_undo calls for each change that it rolls back.  `had` is the lease of `key`
  * before the rollback, and `has` is its lease afterwards.  0 means no lease. */
 typedef void lease_undo_fn(void *arg, struct slice key, uint64_t had, uint64_t has);

@@ -2,6 +2,7 @@
 #include <statemachine/txn/delete.h>
 
 #include <auth/auth.h>
+#include <statemachine/lease/lease_keys.h>
 #include <statemachine/lease/lease_store.h>
 #include <statemachine/mvcc/mvcc.h>
 #include <statemachine/mvcc/ranges.h>
@@ -17,19 +18,17 @@
 #include <wire/kv.h>
 #include <wire/log_record.h>
 
-static bool is_lease_expiry(const struct command *command)
+static enum delete_cause cause_of(const struct command *command)
 {
     /* When the leader expires a lease, it puts the log index of the grant in `lease.granted`.  When
      * a client revokes a lease, that field is 0. */
-    return command->type == COMMAND_END_LEASE && command->lease.granted != 0;
+    bool is_expiry = command->type == COMMAND_END_LEASE && command->lease.granted != 0;
+    return is_expiry ? DELETE_EXPIRED : DELETE_REQUESTED;
 }
 
 void delete_key(const struct operation_context *ctx, struct slice key, const struct version *before)
 {
-    if (is_lease_expiry(ctx->command))
-        mvcc_expire(&ctx->sm->mvcc, key, &before->row, ctx->work);
-    else
-        mvcc_delete(&ctx->sm->mvcc, key, &before->row, ctx->work);
+    mvcc_delete(&ctx->sm->mvcc, key, &before->row, cause_of(ctx->command), ctx->work);
     leases_move(ctx->sm, key, before->row.lease, 0);
     ctx->program->changes++;
     ctx->result->deleted++;
@@ -123,7 +122,7 @@ enum err delete_lease_keys(const struct operation_context *ctx, uint64_t lease)
     if (err != OK)
         return err;
     list_result_continue(page);
-    err = leases_list_keys(ctx->sm, lease, NO_ROW, OPERATION_PAGE_BYTES, page, ctx->work);
+    err = lease_keys_list(&ctx->sm->mvcc, lease, NO_ROW, OPERATION_PAGE_BYTES, page, ctx->work);
     ctx->program->is_range_unfinished = !page->complete || page->more;
     return err == OK ? delete_page(ctx, true) : err;
 }

@@ -124,7 +124,7 @@ static enum err write_change(const struct operation_context *ctx, struct slice k
     struct index_row row;
     ctx->program->changes++;
     if (!exists(then)) {
-        mvcc_delete(mvcc, key, &now->row, ctx->work);
+        mvcc_delete(mvcc, key, &now->row, DELETE_REQUESTED, ctx->work);
         return OK;
     }
     enum err err = mvcc_read_value(mvcc, key, then, ctx->work);
