@@ -173,9 +173,9 @@ enum err statemachine_key_lease(struct statemachine *sm, uint64_t id, struct key
     struct lease lease = { 0 };
     enum err err = id != 0 ? end_read(sm, leases_read(sm, id, &lease)) : OK;
     *out = (struct key_lease){ .ttl_ms = lease.info.ttl_ms,
-                               .is_own = lease.info.is_own,
+                               .is_implicit = lease.info.is_implicit,
                                .has_ended = err == ERR_NO_LEASE };
-    if (lease.info.is_own && sm->applied_time_ms != 0) {
+    if (lease.info.is_implicit && sm->applied_time_ms != 0) {
         /* A placeholder is not counting down. */
         uint64_t clock_ms = statemachine_lease_clock(sm);
         uint64_t passed_ms = statemachine_lease(sm, id) == NULL

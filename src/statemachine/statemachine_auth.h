@@ -1,5 +1,5 @@
 /* statemachine_auth.h - looks up roles and tokens in the replicated state, and checks permissions.
- * src/statemachine/auth/auth_store.c has the implementation.
+ * src/statemachine/auth has the implementation.
  *
  * A token is an identity with a list of roles.  A user of etcd's API is stored as a token too.
  *

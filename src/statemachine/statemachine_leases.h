@@ -4,7 +4,7 @@
  * are two kinds:
  *
  *   - A *granted* lease is created by a client, and is kept on disk and in memory
- *     (lease/lease_store.c).  Its keepalives are not logged, so only the leader knows when it
+ *     (lease/granted_leases.c).  Its keepalives are not logged, so only the leader knows when it
  *     expires.  At that time, the leader proposes a log entry that ends the lease
  *     (src/node/requests/leases/leases.c).
  *   - An *own lease* is created by a put with a time to live, for that key alone.  It is kept
@@ -83,8 +83,8 @@ MUST_CHECK enum err statemachine_read_next_lease(struct statemachine *sm, uint64
                                                  struct lease *out);
 /* Describes how a key that is bound to a lease expires. */
 struct key_lease {
-    uint64_t ttl_ms; /* The lease's full time to live, or 0 if the key has no lease. */
-    bool is_own;     /* True if the lease is an own lease. */
+    uint64_t ttl_ms;  /* The lease's full time to live, or 0 if the key has no lease. */
+    bool is_implicit; /* True for an own lease, and for a placeholder of an import. */
     /* When an own lease runs out, on the cluster's clock.  0 for other leases, or if unknown. */
     uint64_t expires_ms;
     /* True if the lease no longer exists, which is possible for an old version of a key.  The other

@@ -116,7 +116,7 @@ static void write_fields(struct json *out, const struct kv_item *item, bool with
         json_bool(out, "lease_ttl_unknown", true);
     } else if (lease != NULL && item->lease != 0) {
         json_u64(out, "lease_ttl_ms", lease->ttl_ms);
-        json_bool(out, "own_lease", lease->is_own);
+        json_bool(out, "own_lease", lease->is_implicit);
     }
 }
 

@@ -243,7 +243,7 @@ static enum err write_stored_key(struct backup_export *export, struct statemachi
     }
     export_write_item(export->writer,
                       &(struct export_item){ kv->key, kv->value, lease.ttl_ms,
-                                             lease.is_own ? 0 : kv->lease, lease.expires_ms });
+                                             lease.is_implicit ? 0 : kv->lease, lease.expires_ms });
     return OK;
 }
 

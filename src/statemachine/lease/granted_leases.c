@@ -80,7 +80,7 @@ static struct slice encode(const struct lease *lease, unsigned char out[LEASE_RO
     little_endian_put(out + 24, lease->n_keys, 8);
     little_endian_put(out + 32, lease->renewal, 8);
     little_endian_put(out + 40, lease->silent_since_ms, 8);
-    out[48] = lease->info.is_own;
+    out[48] = lease->info.is_implicit;
     return slice_of(out, LEASE_ROW_SIZE);
 }
 
@@ -93,7 +93,7 @@ static bool decode(struct slice key, struct slice row, struct lease *out)
                                      .ttl_ms = little_endian_get(bytes, 8),
                                      .owner = little_endian_get(bytes + 8, 8),
                                      .granted = little_endian_get(bytes + 16, 8),
-                                     .is_own = bytes[48] },
+                                     .is_implicit = bytes[48] },
                            .n_keys = little_endian_get(bytes + 24, 8),
                            .renewal = little_endian_get(bytes + 32, 8),
                            .silent_since_ms = little_endian_get(bytes + 40, 8) };

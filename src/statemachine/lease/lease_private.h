@@ -39,7 +39,7 @@ struct leases {
  */
 static inline bool lease_is_placeholder(const struct lease *lease)
 {
-    return lease->info.is_own;
+    return lease->info.is_implicit;
 }
 
 static inline void leases_note_error(struct statemachine *sm, enum err err)

@@ -92,7 +92,7 @@ void leases_grant(struct statemachine *sm, const struct command *command,
     struct lease_info info = command->lease;
     const struct lease *stored = granted_leases_find(sm, info.id);
     info.owner = command->as;
-    info.is_own = false;
+    info.is_implicit = false;
     info.granted = result->index;
     if (stored == NULL && leases_find_own(sm, info.id, &(struct own_lease){ 0 }))
         result->err = ERR_BAD_REQUEST;
@@ -154,7 +154,7 @@ void leases_applied(struct statemachine *sm, uint64_t *work)
 
 static struct lease describe_own_lease(const struct statemachine *sm, const struct own_lease *own)
 {
-    return (struct lease){ .info = { .id = own->id, .ttl_ms = own->ttl_ms, .is_own = true },
+    return (struct lease){ .info = { .id = own->id, .ttl_ms = own->ttl_ms, .is_implicit = true },
                            .n_keys = !own->is_unused,
                            .renewal = LEASE_SILENT,
                            .silent_since_ms = own_leases_start_ms(&sm->leases->own, own) };

@@ -14,7 +14,9 @@
 /* Creates or overwrites the lease `id` as a placeholder (lease_is_placeholder). */
 static void set_placeholder(struct statemachine *sm, uint64_t id)
 {
-    const struct lease_info info = { .id = id, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .is_own = true };
+    const struct lease_info info = { .id = id,
+                                     .ttl_ms = LEASE_TTL_UNKNOWN_MS,
+                                     .is_implicit = true };
     granted_leases_replace(sm, &info);
 }
 

@@ -86,7 +86,7 @@ static void write_lease(struct inspect_line *line, const struct lease_info *leas
         return;
     }
     line_u64(line, "ttl_ms", lease->ttl_ms);
-    line_bool(line, "own", lease->is_own);
+    line_bool(line, "own", lease->is_implicit);
     if (lease->owner != 0)
         line_id(line, "token", lease->owner);
 }

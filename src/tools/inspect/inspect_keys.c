@@ -95,7 +95,7 @@ static bool export_key(void *arg, const struct kv_item *item, struct key_lease l
         walk->inspect->damaged++;
         return true;
     }
-    bool has_granted_lease = lease.ttl_ms != 0 && !lease.is_own;
+    bool has_granted_lease = lease.ttl_ms != 0 && !lease.is_implicit;
     export_write_item(&(struct export_writer){ .out = walk->inspect->out },
                       &(struct export_item){ item->key, item->value, lease.ttl_ms,
                                              has_granted_lease ? item->lease : 0,

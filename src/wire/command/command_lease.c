@@ -44,7 +44,7 @@ struct blob *command_encode_lease(const struct lease_info *lease)
     const uint64_t numbers[] = { lease->id, lease->ttl_ms, lease->owner, lease->granted };
     if (!lease_ttl_valid(lease->ttl_ms))
         return NULL;
-    return encode(COMMAND_SET_LEASE, lease->is_own, numbers, 4);
+    return encode(COMMAND_SET_LEASE, lease->is_implicit, numbers, 4);
 }
 
 struct blob *command_encode_end_lease(uint64_t id)
@@ -83,7 +83,7 @@ enum err command_decode_lease(struct slice bytes, struct command *out)
 
     bool valid = true;
     if (out->type == COMMAND_SET_LEASE) {
-        lease->is_own = flag;
+        lease->is_implicit = flag;
         lease->ttl_ms = read_u64(&reader);
         lease->owner = read_u64(&reader);
         lease->granted = read_u64(&reader);

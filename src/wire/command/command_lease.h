@@ -21,7 +21,7 @@ struct lease_info {
      *   - the lease that a put with a time to live creates for its one key (an "own lease");
      *   - the lease that an import from etcd creates for a key whose real lease is unknown (a
      *     "placeholder"). */
-    bool is_own;
+    bool is_implicit;
     /* The log index of the entry that granted the lease, or 0 if unknown.  If a lease id is granted
      * twice, this index tells the two leases apart. */
     raft_index granted;

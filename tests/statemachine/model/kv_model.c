@@ -205,7 +205,7 @@ static void drop_lease(struct model *model, struct lease_info *lease)
 static uint64_t time_left(struct model *model, uint64_t id)
 {
     const struct lease_info *lease = find_lease(model, id);
-    if (lease == NULL || !lease->is_own)
+    if (lease == NULL || !lease->is_implicit)
         return 0;
     uint64_t end_ms = *start_of(model, lease) + lease->ttl_ms;
     return end_ms > model->clock_ms ? end_ms - model->clock_ms : 1;
@@ -216,7 +216,7 @@ static uint64_t time_left(struct model *model, uint64_t id)
 static uint64_t end_of(struct model *model, const struct kv_item *item)
 {
     const struct lease_info *lease = item != NULL ? find_lease(model, item->lease) : NULL;
-    if (lease == NULL || !lease->is_own)
+    if (lease == NULL || !lease->is_implicit)
         return UINT64_MAX;
     return *start_of(model, lease) + lease->ttl_ms + lease->ttl_ms / 1000;
 }
@@ -232,7 +232,7 @@ static void restart_lease(struct model *model, struct lease_info *lease, uint64_
 static void drop_unused_leases(struct model *model)
 {
     for (size_t i = model->leases.n; i-- > 0;) {
-        bool used = !model->leases.at[i].is_own;
+        bool used = !model->leases.at[i].is_implicit;
         for (size_t k = 0; !used && k < model->n_keys; k++) {
             const struct kv_item *item = item_at(model, kv_view_at(model->revision), k);
             used = item != NULL && item->lease == model->leases.at[i].id;
@@ -364,8 +364,8 @@ static enum err prepare_lease(struct run *run, const struct kv_op *op)
     if (op->ttl_ms != 0 && (lease != NULL || is_orphan(run->model, op->lease)))
         return ERR_BAD_REQUEST;
     if (op->ttl_ms != 0)
-        add_lease(run->model, (struct lease_info){ op->lease, op->ttl_ms, .is_own = true });
-    else if (op->lease != 0 && (lease == NULL || lease->is_own))
+        add_lease(run->model, (struct lease_info){ op->lease, op->ttl_ms, .is_implicit = true });
+    else if (op->lease != 0 && (lease == NULL || lease->is_implicit))
         return ERR_NO_LEASE;
     return OK;
 }
@@ -392,7 +392,7 @@ static enum err run_touch(struct run *run, const struct kv_op *op, const struct 
         put_again.keep_value = true;
         return run_set(run, &put_again, item, result);
     }
-    if (lease == NULL || !lease->is_own)
+    if (lease == NULL || !lease->is_implicit)
         return item == NULL ? ERR_KEY_NOT_FOUND : ERR_BAD_REQUEST;
     result->own_lease = item->lease;
     result->revision = item->revision;
@@ -490,7 +490,8 @@ static bool is_job(const struct run *run, const struct kv_op *op, const struct k
     if (item == NULL || !in_scope(op, item->key))
         return false;
     const struct lease_info *named = find_lease(run->model, lock_key_lease(item->key));
-    return named == NULL || named->is_own || (item->lease != named->id && named->id <= UINT32_MAX);
+    return named == NULL || named->is_implicit ||
+           (item->lease != named->id && named->id <= UINT32_MAX);
 }
 
 static bool is_unclaimed(const struct run *run, const struct kv_op *op, struct slice job)
@@ -884,7 +885,7 @@ static enum err run_grant(struct run *run)
     uint64_t charge = state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
     if (run->model->charged + charge > run->model->charge_limit)
         return ERR_NO_SPACE;
-    if (old != NULL ? old->is_own || old->ttl_ms != asked->ttl_ms
+    if (old != NULL ? old->is_implicit || old->ttl_ms != asked->ttl_ms
                     : is_orphan(run->model, asked->id))
         return ERR_BAD_REQUEST;
     run->model->charged += charge;
@@ -924,7 +925,7 @@ static enum err run_renew(struct model *model, uint64_t id)
     struct lease_info *lease = find_lease(model, id);
     if (end_of(model, &(struct kv_item){ .lease = id }) < model->clock_ms)
         return ERR_NO_LEASE;
-    if (lease != NULL && lease->is_own)
+    if (lease != NULL && lease->is_implicit)
         restart_lease(model, lease, lease->ttl_ms);
     return lease != NULL ? OK : ERR_NO_LEASE;
 }

@@ -148,9 +148,9 @@ static enum err renew(struct node *node, const struct command *command, struct k
     if (ends)
         return ERR_OVERDUE;
     /* An import from etcd gives a key a placeholder lease if the key's real lease is unknown.  A
-     * placeholder cannot be renewed.  The flag `is_own` is set on placeholders and on own
+     * placeholder cannot be renewed.  `is_implicit` is set on placeholders and on own
      * leases.  Own leases were handled above, so here the flag means a placeholder. */
-    bool is_placeholder = lease->info.is_own;
+    bool is_placeholder = lease->info.is_implicit;
     if (!command->readonly && is_placeholder)
         return ERR_NO_LEASE;
     if (!command->readonly) {

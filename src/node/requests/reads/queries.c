@@ -426,7 +426,7 @@ static void list_leases(struct node *node, struct op *op, uint64_t *budget, enum
         if (page->more)
             break;
         page->after = lease->info.id;
-        if (lease->info.is_own)
+        if (lease->info.is_implicit)
             continue;
         enum err access = authorize_listing(node, lease, token, &work);
         if (access == OK)
