@@ -16,7 +16,6 @@
 #include <base/budget.h>
 #include <base/limits.h>
 #include <base/panic.h>
-#include <http/http.h>
 
 #include <stdlib.h>
 
@@ -101,11 +100,6 @@ void api_reconfigure(struct api *api, const struct api_config *config)
 void api_set_reload_refused(struct api *api, bool is_refused)
 {
     api->is_reload_refused = is_refused;
-}
-
-uint16_t api_port(const struct api *api)
-{
-    return http_server_port(api->workers[api->n_workers > 1 ? 1 : 0].http);
 }
 
 void api_stop(struct api *api)

@@ -111,8 +111,6 @@ void api_trace_forwarded(struct tracer *tracer, const struct op *op, uint64_t to
 void api_reconfigure(struct api *api, const struct api_config *config);
 /* Raises or ends the alarm reload_refused. */
 void api_set_reload_refused(struct api *api, bool is_refused);
-/* Returns the client port's number, which the kernel chose if the configuration had port 0. */
-uint16_t api_port(const struct api *api);
 /* Begins the shutdown.  From now on, each new request is answered with the error 503
  * "shutting_down", and its connection is closed. */
 void api_stop(struct api *api);

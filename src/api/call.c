@@ -587,11 +587,12 @@ void call_submit_stale(struct call *call, void (*finish)(struct call *))
     submit_with(call, &local, finish);
 }
 
-static void submit_barrier(struct call *call, enum consistency consistency,
+static void submit_barrier(struct call *call, enum consistency consistency, uint64_t min_revision,
                            void (*finish)(struct call *))
 {
     const struct parameters parameters = { .timeout_ms = call->parameters.timeout_ms,
                                            .consistency = consistency,
+                                           .min_revision = min_revision,
                                            .max_stale_ms = UINT64_MAX };
     call_prepare(call, OP_BARRIER);
     submit_with(call, &parameters, finish);
@@ -599,22 +600,17 @@ static void submit_barrier(struct call *call, enum consistency consistency,
 
 void call_catch_up_if_possible(struct call *call, void (*finish)(struct call *))
 {
-    submit_barrier(call, CONSISTENCY_AVAILABLE, finish);
+    submit_barrier(call, CONSISTENCY_AVAILABLE, 0, finish);
 }
 
 void call_catch_up_locally(struct call *call, void (*finish)(struct call *))
 {
-    submit_barrier(call, CONSISTENCY_SERIALIZABLE, finish);
+    submit_barrier(call, CONSISTENCY_SERIALIZABLE, 0, finish);
 }
 
 void call_await_revision(struct call *call, uint64_t revision, void (*finish)(struct call *))
 {
-    const struct parameters local = { .timeout_ms = call->parameters.timeout_ms,
-                                      .consistency = CONSISTENCY_STALE,
-                                      .min_revision = revision,
-                                      .max_stale_ms = UINT64_MAX };
-    call_prepare(call, OP_BARRIER);
-    submit_with(call, &local, finish);
+    submit_barrier(call, CONSISTENCY_STALE, revision, finish);
 }
 
 void call_check_revision(struct call *call, uint64_t revision, void (*finish)(struct call *))

@@ -23,7 +23,7 @@ const char *const consistency_names[] = { "linearizable", "lease", "stale", "ser
 /* The argument of each parser below: the query parameter that is being parsed, and where its value
  * goes. */
 struct reading {
-    const char *name;
+    const struct parameter *parameter;
     struct slice value;
     const struct parameter_defaults *defaults;
     struct parameters *out;
@@ -34,10 +34,19 @@ struct reading {
     bool is_put;
 };
 
+struct parameter {
+    const char *name;
+    uint64_t bit;
+    bool (*read)(const struct reading *);
+    size_t to;
+    const char *expected; /* What read_id and read_number say that the value must be. */
+};
+
 static bool fail_invalid(const struct reading *r, const char *expected)
 {
-    return problem_invalid(r->problem, "parameter \"%s\" is %s; it must be %s%s", r->name,
-                           problem_quote(r->value).text, expected, value_comma_note(r->value));
+    return problem_invalid(r->problem, "parameter \"%s\" is %s; it must be %s%s",
+                           r->parameter->name, problem_quote(r->value).text, expected,
+                           value_comma_note(r->value));
 }
 
 static bool read_flag(const struct reading *r)
@@ -54,8 +63,8 @@ static bool read_bytes(const struct reading *r)
 {
     if (r->value.size > KEY_SIZE_MAX)
         return problem_set(r->problem, ERR_TOO_LARGE, "",
-                           "parameter \"%s\" has %zu bytes; at most %d are allowed", r->name,
-                           r->value.size, KEY_SIZE_MAX);
+                           "parameter \"%s\" has %zu bytes; at most %d are allowed",
+                           r->parameter->name, r->value.size, KEY_SIZE_MAX);
     *(struct slice *)r->to = r->value;
     return true;
 }
@@ -132,22 +141,10 @@ static bool read_key_ttl(const struct reading *r)
     return r->out->keep_ttl || read_ttl(r);
 }
 
-static bool read_lease(const struct reading *r)
+static bool read_id(const struct reading *r)
 {
-    return (text_read_id(r->value, r->to) && r->out->lease != 0) ||
-           fail_invalid(r, "a lease id, as returned by POST /leases");
-}
-
-static bool read_timeline(const struct reading *r)
-{
-    return (text_read_id(r->value, r->to) && r->out->timeline != 0) ||
-           fail_invalid(r, "a timeline, as returned by GET /watch");
-}
-
-static bool read_resume(const struct reading *r)
-{
-    return (text_read_id(r->value, r->to) && r->out->resume != 0) ||
-           fail_invalid(r, "the member \"resume\" of a response with the status 202");
+    const uint64_t *id = r->to;
+    return (text_read_id(r->value, r->to) && *id != 0) || fail_invalid(r, r->parameter->expected);
 }
 
 static bool read_consistency(const struct reading *r)
@@ -169,23 +166,12 @@ static bool read_at(const struct reading *r)
 {
     struct error_text why;
     return when_parse(r->value, r->to, &why) ||
-           problem_invalid(r->problem, "parameter \"%s\": %s", r->name, why.text);
+           problem_invalid(r->problem, "parameter \"%s\": %s", r->parameter->name, why.text);
 }
 
-static bool read_min_revision(const struct reading *r)
+static bool read_number(const struct reading *r)
 {
-    return slice_number(r->value, r->to) || fail_invalid(r, "a revision, such as 58");
-}
-
-static bool read_index(const struct reading *r)
-{
-    return slice_number(r->value, r->to) || fail_invalid(r, "the index of a log entry, such as 58");
-}
-
-static bool read_if_revision(const struct reading *r)
-{
-    return slice_number(r->value, r->to) ||
-           fail_invalid(r, "a revision, such as 58, or 0 for a key that must not exist");
+    return slice_number(r->value, r->to) || fail_invalid(r, r->parameter->expected);
 }
 
 static bool read_number_up_to(const struct reading *r, int max)
@@ -225,19 +211,15 @@ static bool read_order(const struct reading *r)
     return r->out->descending || value_is(r->value, "asc") || fail_invalid(r, "asc or desc");
 }
 
-#define TO(member) offsetof(struct parameters, member)
-static const struct {
-    const char *name;
-    uint64_t bit;
-    bool (*read)(const struct reading *);
-    size_t to;
-} table[] = {
+#define TO(member) .to = offsetof(struct parameters, member)
+static const struct parameter table[] = {
     { "timeout", PARAM_TIMEOUT, read_timeout, TO(timeout_ms) },
     { "redirect", PARAM_REDIRECT, read_flag, TO(redirect) },
     { "consistency", PARAM_CONSISTENCY, read_consistency, TO(consistency) },
     { "max_stale", PARAM_MAX_STALE, read_duration, TO(max_stale_ms) },
-    { "min_revision", PARAM_MIN_REVISION, read_min_revision, TO(min_revision) },
-    { "if_revision", PARAM_IF_REVISION, read_if_revision, TO(if_revision) },
+    { "min_revision", PARAM_MIN_REVISION, read_number, TO(min_revision), "a revision, such as 58" },
+    { "if_revision", PARAM_IF_REVISION, read_number, TO(if_revision),
+      "a revision, such as 58, or 0 for a key that must not exist" },
     { "key", PARAM_KEY, read_key, TO(key) },
     { "raw", PARAM_RAW, read_flag, TO(raw) },
     { "prefix", PARAM_PREFIX, read_bytes, TO(prefix) },
@@ -255,23 +237,24 @@ static const struct {
     { "count_only", PARAM_COUNT_ONLY, read_flag, TO(count_only) },
     { "verbose", PARAM_VERBOSE, read_flag, TO(verbose) },
     { "serializable", PARAM_SERIALIZABLE, read_flag, TO(serializable) },
-    { "exclude", PARAM_EXCLUDE, NULL, 0 },
+    { "exclude", PARAM_EXCLUDE, .read = NULL },
     { "force", PARAM_FORCE, read_flag, TO(force) },
     { "until_restart", PARAM_UNTIL_RESTART, read_flag, TO(until_restart) },
     { "from_revision", PARAM_FROM_REVISION, read_revision, TO(from_revision) },
-    { "timeline", PARAM_TIMELINE, read_timeline, TO(timeline) },
+    { "timeline", PARAM_TIMELINE, read_id, TO(timeline), "a timeline, as returned by GET /watch" },
     { "revision", PARAM_REVISION, read_revision, TO(revision) },
     { "at", PARAM_AT, read_at, TO(at) },
-    { "after", PARAM_AFTER, read_index, TO(after) },
+    { "after", PARAM_AFTER, read_number, TO(after), "the index of a log entry, such as 58" },
     { "stored", PARAM_STORED, read_flag, TO(stored) },
     { "initial", PARAM_INITIAL, read_flag, TO(initial) },
     { "previous", PARAM_PREVIOUS, read_flag, TO(previous) },
     { "heartbeat", PARAM_HEARTBEAT, read_wait, TO(heartbeat_ms) },
     { "wait", PARAM_WAIT, read_wait, TO(wait_ms) },
     { "poll", PARAM_POLL, read_wait, TO(poll_ms) },
-    { "resume", PARAM_RESUME, read_resume, TO(resume) },
+    { "resume", PARAM_RESUME, read_id, TO(resume),
+      "the member \"resume\" of a response with the status 202" },
     { "ttl", PARAM_TTL, read_key_ttl, TO(ttl_ms) },
-    { "lease", PARAM_LEASE, read_lease, TO(lease) },
+    { "lease", PARAM_LEASE, read_id, TO(lease), "a lease id, as returned by POST /leases" },
     { "idempotency_window", PARAM_IDEMPOTENCY, read_ttl, TO(idempotency_window_ms) },
 };
 
@@ -355,7 +338,7 @@ bool parameters_parse(const struct http_request *request, uint64_t accepted,
             !http_request_query(request, table[i].name, &reading.value))
             continue;
         out->given |= table[i].bit;
-        reading.name = table[i].name;
+        reading.parameter = &table[i];
         reading.to = (char *)out + table[i].to;
         if (table[i].read != NULL && !table[i].read(&reading))
             return false;

@@ -3,6 +3,7 @@
 #include "tests/support/secure_socket.h"
 #include "tests/support/test.h"
 
+#include <api/http_worker.h>
 #include <base/error_text.h>
 #include <base/os/clock.h>
 #include <base/panic.h>
@@ -134,10 +135,15 @@ void rest_until_busy(struct rest *rest)
 
 /* ---- bytes to and fro */
 
+uint16_t rest_port(const struct rest *rest)
+{
+    const struct api *api = rest->server;
+    return http_server_port(api->workers[api->n_workers > 1 ? 1 : 0].http);
+}
+
 static int connect_to(const struct rest *rest)
 {
-    struct sockaddr_in address = { .sin_family = AF_INET,
-                                   .sin_port = htons(api_port(rest->server)) };
+    struct sockaddr_in address = { .sin_family = AF_INET, .sin_port = htons(rest_port(rest)) };
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     ck_assert_int_eq(connect(fd, (struct sockaddr *)&address, sizeof address), 0);
@@ -159,7 +165,7 @@ static bool refuses_connections(void *arg)
 
 void rest_stop(struct rest *rest)
 {
-    uint16_t port = api_port(rest->server);
+    uint16_t port = rest_port(rest);
     api_stop(rest->server);
     rest_until(rest, refuses_connections, &port);
 }

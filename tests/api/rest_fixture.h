@@ -41,8 +41,9 @@ void rest_fini(struct rest *rest); /* without the backend */
 void rest_turn(struct rest *rest);
 /* Turns until `condition` holds; fails the test after ten seconds. */
 void rest_until(struct rest *rest, bool (*condition)(void *arg), void *arg);
-void rest_until_idle(struct rest *rest); /* no request is open */
-void rest_until_busy(struct rest *rest); /* one is */
+void rest_until_idle(struct rest *rest);     /* no request is open */
+void rest_until_busy(struct rest *rest);     /* one is */
+uint16_t rest_port(const struct rest *rest); /* the client port, which the kernel has chosen */
 /* Stops the server, and turns until it listens no more. */
 void rest_stop(struct rest *rest);
 

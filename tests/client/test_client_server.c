@@ -27,7 +27,7 @@ static void serve(int to_test)
     struct cluster *cluster = one_node_new(NULL);
     struct rest_backend backend = one_node_backend(cluster);
     rest_init(&rest, &backend, NULL);
-    uint16_t port = api_port(rest.server);
+    uint16_t port = rest_port(&rest);
     if (write(to_test, &port, sizeof port) != sizeof port)
         _exit(1);
     while (poll(&(struct pollfd){ .fd = to_test, .events = POLLIN }, 1, 1) == 0)

@@ -10,6 +10,7 @@
 #include <api/respond.h>
 #include <auth/auth.h>
 #include <auth/permission_checks.h>
+#include <auth/role_edits.h>
 #include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/budget.h>
@@ -210,11 +211,9 @@ static void on_own_roles_read(struct call *call)
     struct auth_rights rights;
     struct json out;
     uint32_t n = 0;
-    bool is_root = false;
 
-    if (list->n_tokens > 0 && token_decode(blob_slice(list->tokens[0]), &token))
-        for (uint32_t i = 0; i < token.n_roles; i++)
-            is_root = is_root || auth_name_is_root(token.roles[i]);
+    bool is_root = list->n_tokens > 0 && token_decode(blob_slice(list->tokens[0]), &token) &&
+                   auth_has_role(&token, slice_text(AUTH_ROOT));
     for (uint32_t i = 0; i < list->n_roles && n < TOKEN_ROLES_MAX; i++) {
         held[n] = &roles[n];
         n += role_decode(blob_slice(list->roles[i]), &roles[n]) ? 1 : 0;

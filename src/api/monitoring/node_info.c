@@ -142,10 +142,7 @@ static void write_tls(struct json *out, const struct api *api, uint64_t wall_ms)
     json_open(out, "tls", '{');
     json_text(out, "clients", tls_kind(api->config.tls));
     json_text(out, "peers", tls_kind(api->config.peer_tls));
-    if (first > 0)
-        reply_write_time(out, "expires", (uint64_t)first * 1000);
-    else
-        json_null(out, "expires");
+    info_write_text_or_null(out, "expires", first > 0 ? TIME_TEXT((uint64_t)first * 1000) : NULL);
     json_u64_or_null(out, "days_left", first > 0, days > 0 ? (uint64_t)days : 0);
     json_close(out, '}');
 }

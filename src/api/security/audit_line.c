@@ -490,12 +490,11 @@ static void write_subject(struct audit_line *line, struct call *call)
  * been idle, or if the call is a long-running stream. */
 static void begin_line(struct json *out, const struct call *call)
 {
-    char time[TEXT_TIME_MAX];
     struct timespec now;
     timespec_get(&now, TIME_UTC);
-    text_time((uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000, time);
+    uint64_t now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
     json_init_object(out);
-    json_text(out, "time", time);
+    json_text(out, "time", TIME_TEXT(now_ms));
     json_text(out, "node", call->worker->api->identity.name);
 }
 

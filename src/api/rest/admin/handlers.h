@@ -29,7 +29,8 @@ void tokens_list(struct call *call);
 void tokens_post(struct call *call);
 void tokens_delete(struct call *call);
 void tokens_whoami(struct call *call);
-/* Not a handler: answers the deletion of a role or a token, when that write has completed. */
+/* Not handlers: they answer a completed deletion.  auth_deleted is for a role or a token. */
+void admin_reply_deleted(struct call *call);
 void auth_deleted(struct call *call);
 
 /* ---- One file each */

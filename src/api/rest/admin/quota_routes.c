@@ -239,18 +239,8 @@ void quotas_put(struct call *call)
 
 /* ---- DELETE */
 
-static void on_deleted(struct call *call)
-{
-    struct json out;
-    if (call_op_failed(call))
-        return;
-    json_init_object(&out);
-    json_bool(&out, "deleted", true);
-    call_reply_object(call, 200, &out);
-}
-
 void quotas_delete(struct call *call)
 {
     if (check_prefix(call))
-        call_write(call, command_encode_delete_quota(call_path_rest(call)), on_deleted);
+        call_write(call, command_encode_delete_quota(call_path_rest(call)), admin_reply_deleted);
 }

@@ -122,19 +122,23 @@ void roles_put(struct call *call)
     cJSON_Delete(tree);
 }
 
-void auth_deleted(struct call *call)
+void admin_reply_deleted(struct call *call)
 {
     struct json out;
-    if (call->op.err == ERR_BAD_REQUEST) {
-        call_fail_err(call, ERR_BAD_REQUEST,
-                      "the user root is required until you run etcdctl auth disable");
-        return;
-    }
     if (call_op_failed(call))
         return;
     json_init_object(&out);
     json_bool(&out, "deleted", true);
     call_reply_object(call, 200, &out);
+}
+
+void auth_deleted(struct call *call)
+{
+    if (call->op.err == ERR_BAD_REQUEST)
+        call_fail_err(call, ERR_BAD_REQUEST,
+                      "the user root is required until you run etcdctl auth disable");
+    else
+        admin_reply_deleted(call);
 }
 
 void roles_delete(struct call *call)
