@@ -56,6 +56,17 @@ struct rpc_error error_limited_to(int bytes, const char *what, char out[LIMITED_
     return (struct rpc_error){ GRPC_INVALID_ARGUMENT, out };
 }
 
+char *error_denial_text(struct rpc_error error, char out[DENIAL_TEXT_MAX])
+{
+    const char *code = "InvalidArgument";
+    if (error.code == GRPC_PERMISSION_DENIED)
+        code = "PermissionDenied";
+    else if (error.code == GRPC_UNAUTHENTICATED)
+        code = "Unauthenticated";
+    snprintf(out, DENIAL_TEXT_MAX, "rpc error: code = %s desc = %s", code, error.text);
+    return out;
+}
+
 bool error_is_from_etcd(struct rpc_error error)
 {
     return strncmp(error.text, ETCD_PREFIX, strlen(ETCD_PREFIX)) == 0;

@@ -42,6 +42,10 @@ struct rpc_error error_of(enum err err, const char *message);
  * watches: the code UNAVAILABLE, with a text that the client does not recognize.  Returns any other
  * error as it is. */
 struct rpc_error error_for_retry(struct rpc_error error);
+/* Formats an error in `out` as Go's gRPC library prints it, and returns `out`.  etcd uses that text
+ * as a watcher's `cancel_reason`, and clients compare it exactly. */
+enum { DENIAL_TEXT_MAX = 128 };
+char *error_denial_text(struct rpc_error error, char out[DENIAL_TEXT_MAX]);
 /* Returns true if the error is one of etcd's own, which its clients recognize. */
 bool error_is_from_etcd(struct rpc_error error);
 int error_http_status(struct rpc_error error);

@@ -15,20 +15,18 @@
  * every watcher on the stream has sent all events up to R, and none above R. */
 #include <api/call.h>
 #include <api/etcd/arena.h>
-#include <api/etcd/encoder.h>
 #include <api/etcd/errors.h>
 #include <api/etcd/etcd.pb-c.h>
 #include <api/etcd/message.h>
 #include <api/etcd/rpc.h>
 #include <api/etcd/rpc_stream.h>
 #include <api/etcd/services/services.h>
+#include <api/etcd/watch_events.h>
 #include <api/problem.h>
 #include <api/respond.h>
 #include <api/watch_end.h>
 #include <auth/auth.h>
 #include <base/arithmetic.h>
-#include <base/blob.h>
-#include <base/encoding/json.h>
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/rb_tree.h>
@@ -38,8 +36,6 @@
 #include <node/op.h>
 #include <wire/kv.h>
 
-#include <stdio.h>
-
 enum {
     NO_WATCHER = -1,
     /* At most this many watchers of one stream reread dropped changes at a time.  Without a limit,
@@ -47,24 +43,6 @@ enum {
      * time. */
     REREADING_MAX = 16,
     HEAD_SIZE_MAX = 128, /* An upper bound on the bytes of a WatchResponse without its events. */
-    DENIAL_TEXT_MAX = 128,
-    FRAGMENT_BYTES = 1024 * 1024,
-};
-
-struct event_format {
-    int64_t watch_id;
-    bool no_puts, no_deletes;
-    /* True if the client allows a large response to be split into several messages. */
-    bool fragments;
-};
-
-/* The events of one WatchResponse.  Fetching them from the node may take several reads. */
-struct event_batch {
-    uint64_t end;      /* The response has only events with a revision below `end`. */
-    uint64_t term;     /* The Raft term for the response's header. */
-    uint64_t n, bytes; /* The number of events that are not sent yet, and their size in protobuf. */
-    /* The total size of the message that is partly sent, or 0 between messages. */
-    uint64_t message_size;
 };
 
 struct watcher {
@@ -169,19 +147,6 @@ static void respond(struct call *call, uint64_t revision, Etcd__WatchResponse re
     stream_send(call, &response);
 }
 
-/* Formats an error in `out` as Go's gRPC library prints it, and returns `out`.  etcd uses that text
- * as a watcher's `cancel_reason`, and clients compare it exactly. */
-static char *denial_text(struct rpc_error error, char out[DENIAL_TEXT_MAX])
-{
-    const char *code = "InvalidArgument";
-    if (error.code == GRPC_PERMISSION_DENIED)
-        code = "PermissionDenied";
-    else if (error.code == GRPC_UNAUTHENTICATED)
-        code = "Unauthenticated";
-    snprintf(out, DENIAL_TEXT_MAX, "rpc error: code = %s desc = %s", code, error.text);
-    return out;
-}
-
 static void refuse(struct call *call, const char *why)
 {
     respond(call, rpc_revision(worker_node_status(call->worker)),
@@ -189,189 +154,6 @@ static void refuse(struct call *call, const char *why)
                                    .created = true,
                                    .canceled = true,
                                    .cancel_reason = field_of_text(why) });
-}
-
-/* ---- Encoding events.  The events of one response are sent as one message, page by page.  If the
- * client accepts fragments, they are sent as several messages instead. */
-
-/* The consecutive events that one stream_write sends.  They all come from the result of one read
- * (`changes`), and go into the same WatchResponse. */
-struct piece {
-    struct call *stream;
-    const struct event_format *format;
-    struct change_page *changes;
-    size_t from; /* The byte offset in `changes` at which the events begin. */
-    uint64_t n, bytes;
-    struct slice events; /* The encoded events.  They are set only while the piece is written. */
-    /* If these events begin a new message, this holds the message's fields other than the events.
-     * Otherwise it is NULL. */
-    const Etcd__WatchResponse *head;
-    bool ends_message;
-};
-
-static bool next_event(const struct event_format *format, struct change_page *changes, size_t *at,
-                       struct kv_change *out)
-{
-    while (encoded_items_next_change(change_page_changes(changes), at, out))
-        if (!(out->deleted ? format->no_deletes : format->no_puts))
-            return true;
-    return false;
-}
-
-static uint64_t events_first_revision(const struct event_format *format,
-                                      struct change_page *changes)
-{
-    struct kv_change change;
-    return next_event(format, changes, &(size_t){ 0 }, &change) ? change.item.revision : UINT64_MAX;
-}
-
-/* Counts the watch events that fit into `piece`, the data for one stream_write.  Adds their number
- * to `piece->n`, and their size to `piece->bytes`.
- *
- * Starts at byte offset `piece->from` in `piece->changes`, and returns the offset at which it
- * stopped.  Stops at the first event whose revision is at least `end`, or that would make the piece
- * larger than `bytes_max`.  The piece's first event is exempt from `bytes_max`. */
-static size_t measure_piece(struct piece *piece, uint64_t end, uint64_t bytes_max)
-{
-    struct kv_change change;
-    size_t to = piece->from;
-    for (size_t at = to; next_event(piece->format, piece->changes, &at, &change); to = at) {
-        size_t size = event_size(&change);
-        if (change.item.revision >= end || (piece->n > 0 && piece->bytes + size > bytes_max))
-            break;
-        piece->n++;
-        piece->bytes += size;
-    }
-    return to;
-}
-
-/* Adds the number of events in `changes` to `batch->n`, and their encoded size to `batch->bytes`.
- * The values need not be loaded, because each change records the size of its value. */
-static void events_measure(const struct event_format *format, struct change_page *changes,
-                           struct event_batch *batch)
-{
-    struct piece all = { .format = format, .changes = changes };
-    measure_piece(&all, batch->end, UINT64_MAX);
-    batch->n += all.n;
-    batch->bytes += all.bytes;
-}
-
-static const ProtobufCFieldDescriptor *events_field(void)
-{
-    enum { EVENTS_FIELD_NUMBER = 11 }; /* The number of WatchResponse.events in etcd.proto. */
-    return protobuf_c_message_descriptor_get_field(&etcd__watch_response__descriptor,
-                                                   EVENTS_FIELD_NUMBER);
-}
-
-static void write_events(struct encoder *encoder, const struct piece *piece)
-{
-    const ProtobufCFieldDescriptor *field = events_field();
-    struct kv_change change;
-    size_t at = piece->from;
-    piece->stream->worker->watch_encodings++;
-    for (uint64_t i = 0; i < piece->n; i++)
-        if (next_event(piece->format, piece->changes, &at, &change))
-            encode_event(encoder, field, &change);
-}
-
-static struct blob *events_as_protobuf(void *arg)
-{
-    const struct piece *piece = arg;
-    struct blob *bytes = blob_new(piece->bytes);
-    write_events(&(struct encoder){ .at = bytes->data }, piece);
-    return bytes;
-}
-
-static struct blob *events_as_json(void *piece)
-{
-    struct json out;
-    json_init(&out);
-    write_events(&(struct encoder){ .json = &out }, piece);
-    struct blob *text = blob_copy(json_slice(&out));
-    json_fini(&out);
-    return text;
-}
-
-/* Returns a new reference to the events of `piece`, encoded as protobuf or JSON.  The result is
- * cached in `piece->changes`, so watchers that send the same events encode them only once. */
-static struct blob *encoded_events(struct piece *piece)
-{
-    const struct change_format format = {
-        .encode = piece->stream->rpc->grpc != NULL ? events_as_protobuf : events_as_json,
-        .settings = { piece->format->no_puts, piece->format->no_deletes, piece->from, piece->n },
-    };
-    return change_page_encode(piece->changes, &format, piece);
-}
-
-static void encode_piece(struct encoder *encoder, const void *arg)
-{
-    const struct piece *piece = arg;
-    if (encoder->json == NULL) {
-        if (piece->head != NULL)
-            encode_watch_head(encoder, piece->head);
-        encode_elements(encoder, piece->events);
-        return;
-    }
-    if (piece->head != NULL) {
-        stream_encode_open(encoder, &piece->head->base);
-        encode_open_list(encoder, events_field());
-    }
-    encode_elements(encoder, piece->events);
-    if (piece->ends_message) {
-        encode_close_list(encoder, events_field());
-        stream_encode_close(encoder);
-    }
-}
-
-static void send_piece(struct call *stream, struct piece piece, struct event_batch *batch)
-{
-    Etcd__Header header = rpc_header_in_term(stream, batch->end - 1, batch->term);
-    Etcd__WatchResponse head = ETCD__WATCH_RESPONSE__INIT;
-    bool is_last = piece.n == batch->n;
-    if (batch->message_size == 0) {
-        head.header = &header;
-        head.watch_id = piece.format->watch_id;
-        head.fragment = piece.format->fragments && !is_last;
-        piece.head = &head;
-        batch->message_size =
-            watch_head_size(&head) + (piece.format->fragments ? piece.bytes : batch->bytes);
-    }
-    piece.ends_message = piece.format->fragments || is_last;
-    struct blob *events = encoded_events(&piece);
-    piece.events = blob_slice(events);
-    stream_write(stream, batch->message_size, encode_piece, &piece);
-    blob_unref(events);
-    batch->n -= piece.n;
-    batch->bytes -= piece.bytes;
-    if (piece.ends_message)
-        batch->message_size = 0;
-}
-
-/* Sends the watch events in `changes` to the client, as all or part of one response.
- * events_measure must already have counted all events of that response in `batch`.
- *
- * batch->n and batch->bytes say how much of the response is still unsent, and this function counts
- * them down.  If batch->n is still above 0 afterwards, call again with the next page of changes,
- * and send nothing else on the stream in between. */
-static void events_send(struct call *stream, const struct event_format *format,
-                        struct change_page *changes, struct event_batch *batch)
-{
-    for (size_t at = 0; batch->n > 0;) {
-        struct piece piece = { .stream = stream, .format = format, .changes = changes, .from = at };
-        at = measure_piece(&piece, batch->end, format->fragments ? FRAGMENT_BYTES : UINT64_MAX);
-        if (piece.n == 0)
-            return;
-        /* The response begins with its total size, of which `batch->bytes` is still unsent.  Fail
-         * if the events no longer match that size.  This happens if a compaction has removed their
-         * previous values (etcd's prev_kv) since the size was computed. */
-        bool exceeds_announced_size = piece.n > batch->n || piece.bytes > batch->bytes;
-        bool ends_at_wrong_size = piece.n == batch->n && piece.bytes != batch->bytes;
-        if (exceeds_announced_size || ends_at_wrong_size) {
-            rpc_fail(stream, ETCD_VIEW_CHANGED);
-            return;
-        }
-        send_piece(stream, piece, batch);
-    }
 }
 
 /* ---- Advancing and ending a watcher */
@@ -453,9 +235,9 @@ static void fail(struct watcher *watcher, enum err err, bool is_new)
     if (err == ERR_COMPACTED) {
         response.compact_revision = (int64_t)watcher->call->op.watch.oldest;
     } else if (err == ERR_FORBIDDEN) {
-        response.cancel_reason = denial_text(error_of(err, NULL), text);
+        response.cancel_reason = error_denial_text(error_of(err, NULL), text);
     } else if (err == ERR_UNAUTHENTICATED && is_new && !ignored_token) {
-        response.cancel_reason = denial_text(auth_error, text);
+        response.cancel_reason = error_denial_text(auth_error, text);
     } else {
         struct call *stream = watcher->stream;
         struct rpc_error error = rpc_error_of(stream, err, call_error_text(watcher->call, err));
@@ -556,8 +338,8 @@ static uint64_t deliver(struct watcher *watcher, struct change_page *changes, ui
         move_to_list(watcher, &watching->held);
     }
     begin_batch(watcher, end);
-    events_measure(&watcher->format, changes, &watching->batch);
-    events_send(watcher->stream, &watcher->format, changes, &watching->batch);
+    watch_events_measure(&watcher->format, changes, &watching->batch);
+    watch_events_send(watcher->stream, &watcher->format, changes, &watching->batch);
     return end;
 }
 
@@ -598,7 +380,7 @@ static void end_sending(struct watcher *watcher)
 static bool on_page_to_measure(struct watcher *watcher, struct change_page *changes)
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
-    events_measure(&watcher->format, changes, batch);
+    watch_events_measure(&watcher->format, changes, batch);
     if (watcher->cursor.next.revision < batch->end)
         return true;
     if (watcher->stream->rpc->grpc != NULL && !watcher->format.fragments &&
@@ -625,7 +407,7 @@ static bool on_page_to_send(struct watcher *watcher, struct change_page *changes
         watcher->cursor.next = watcher->read_from;
         return false;
     }
-    events_send(watcher->stream, &watcher->format, changes, batch);
+    watch_events_send(watcher->stream, &watcher->format, changes, batch);
     if (batch->n > 0) {
         if (watcher->cursor.next.revision >= batch->end)
             rpc_fail(watcher->stream, ETCD_VIEW_CHANGED);
@@ -679,7 +461,7 @@ static uint64_t position_after_read(const struct watcher *watcher)
     const struct op *op = &watcher->call->op;
     if (op->err == OK)
         return min_u64(watcher->cursor.next.revision,
-                       events_first_revision(&watcher->format, op->watch.page));
+                       watch_events_first_revision(&watcher->format, op->watch.page));
     return watch_can_resume_after(op->err) ? watcher->cursor.next.revision : watcher->next_revision;
 }
 
@@ -728,7 +510,7 @@ static void on_read_failed(struct watcher *watcher, enum err err)
 
 static bool on_page(struct watcher *watcher, struct change_page *changes)
 {
-    uint64_t first = events_first_revision(&watcher->format, changes);
+    uint64_t first = watch_events_first_revision(&watcher->format, changes);
     if (first != UINT64_MAX)
         move_cursor(watcher, deliver(watcher, changes, first));
     else
@@ -1039,7 +821,7 @@ static void refuse_all(struct call *call)
         rpc_fail(call, (struct rpc_error){ GRPC_UNAVAILABLE, "auth was disabled: watch again" });
     for (request = stream_receive(call); request != NULL; request = stream_receive(call))
         if (request->create_request != NULL)
-            refuse(call, denial_text(watching->auth_error, text));
+            refuse(call, error_denial_text(watching->auth_error, text));
     /* If the request that opened the stream was large, it counts against the clients' memory budget
      * (`rpc->reserved`) until the stream ends.  An unauthenticated client must not tie up that
      * memory, so close the stream. */
