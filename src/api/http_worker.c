@@ -5,6 +5,7 @@
 #include <admission/admission.h>
 #include <api/call.h>
 #include <api/client_budgets.h>
+#include <api/error_json.h>
 #include <api/etcd/etcd_api.h>
 #include <api/evict_calls.h>
 #include <api/monitoring/call_accounting.h>
@@ -219,8 +220,8 @@ enum err worker_listen(struct worker *worker, const struct worker *port_owner,
     http.grpc_too_large = ETCD_TOO_LARGE_TEXT;
     http.grpc_message_max = worker->api->config.request_size_max;
     http.grpc_starts_early = etcd_starts_early;
-    return http_server_new(worker->base, &http, on_request, reply_error_body, worker, &worker->http,
-                           why);
+    return http_server_new(worker->base, &http, on_request, error_json_for_http, worker,
+                           &worker->http, why);
 }
 
 /* Returns true if the probe port may serve the request.  That port has no authentication, so it
@@ -259,8 +260,8 @@ enum err worker_listen_probes(struct worker *worker, struct error_text *why)
      * in one piece and is answered at once. */
     http.evict_after_ms = PROBE_EVICT_AFTER_MS;
     http.headers_timeout_ms = http.idle_timeout_ms = PROBE_TIMEOUT_MS;
-    return http_server_new(worker->base, &http, on_probe, reply_error_body, worker, &worker->probes,
-                           why);
+    return http_server_new(worker->base, &http, on_probe, error_json_for_http, worker,
+                           &worker->probes, why);
 }
 
 /* ---- Starting and stopping a worker's thread */

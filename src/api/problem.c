@@ -1,5 +1,5 @@
-/* problem.c - builds the error messages for faulty client requests.  respond.c turns the messages
- * into HTTP responses. */
+/* problem.c - builds the error messages for faulty client requests.  error_json.c turns the
+ * messages into JSON. */
 #include <api/problem.h>
 
 #include <base/limits.h>

@@ -7,6 +7,7 @@
 
 #include <base/err.h>
 #include <base/slice.h>
+#include <wire/command/command_result.h>
 
 enum { PROBLEM_TEXT_MAX = 512, PROBLEM_QUOTE_MAX = 96 };
 
@@ -40,5 +41,35 @@ bool problem_check_size(struct problem *problem, const char *where, const char *
                         size_t max);
 bool problem_check_key(struct problem *problem, const char *where, struct slice key,
                        bool is_prefix);
+
+/* Describes an error response.  Every JSON error has a code, a message, a hint, "retryable" and the
+ * request's outcome (whether it was applied).  The fields from `has_revision` on are optional. */
+struct failure {
+    const struct problem *problem;
+    enum outcome outcome;
+    /* If true, the error is reported as not retryable, even if its code usually is. */
+    bool is_final;
+    /* If true, a write's condition failed, and `revision` is the key's current revision. */
+    bool has_revision;
+    uint64_t revision;
+    /* The time until the key expires, if an increment was refused because the key's value would
+     * exceed the request's minimum or maximum.  A client that uses the key as a rate limiter can
+     * try again after this time.  If 0, the JSON error has no "ttl_ms". */
+    uint64_t ttl_ms;
+    /* If `has_operation` is true, `operation` is the zero-based index of the failed operation in a
+     * batch. */
+    bool has_operation;
+    uint32_t operation;
+    /* If `has_holder` is true, the requested lock is already held, and `holder` is the value that
+     * the lock's holder stored. */
+    bool has_holder;
+    struct slice holder;
+    /* The part of a transaction that failed ("if", "then" or "else"), or NULL. */
+    const char *branch;
+    struct slice key; /* The key of the failed operation in a batch or transaction, or empty. */
+    /* After ERR_COMPACTED, the oldest revision that can still be read.  Omitted if 0. */
+    uint64_t oldest_revision;
+    uint64_t oldest_time_ms; /* The time of `oldest_revision`.  Omitted if 0. */
+};
 
 #endif

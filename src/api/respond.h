@@ -26,6 +26,9 @@ void call_reply_json(struct call *call, int status, struct json *out);
 void call_reply_object(struct call *call, int status, struct json *out);
 /* Ends a poll (?poll=).  The client repeats its request, with `resume` in ?resume=. */
 void call_reply_still_waiting(struct call *call, uint64_t resume);
+/* Answers 307 with the request's own URL at the leader's address.  The query parameter `redirect`
+ * is left out of the new URL. */
+void call_redirect_to_leader(struct call *call);
 /* Begins a 200 response whose body is sent in parts, with the additional headers in `more`.  `size`
  * is the body's size, or HTTP_STREAM_LIVE if that is unknown.  Returns NULL if the client has
  * disconnected.  Whatever the result, the handler must still call call_end. */
@@ -44,36 +47,6 @@ void call_record_response(struct call *call, int status, uint64_t size);
 /* Counts bytes of a streaming response against the client's limit on bytes per second. */
 void call_count_sent_bytes(struct call *call, uint64_t bytes);
 
-/* Describes an error response.  Every JSON error has a code, a message, a hint, "retryable" and the
- * request's outcome (whether it was applied).  The fields from `has_revision` on are optional. */
-struct failure {
-    const struct problem *problem;
-    enum outcome outcome;
-    /* If true, the error is reported as not retryable, even if its code usually is. */
-    bool is_final;
-    /* If true, a write's condition failed, and `revision` is the key's current revision. */
-    bool has_revision;
-    uint64_t revision;
-    /* The time until the key expires, if an increment was refused because the key's value would
-     * exceed the request's minimum or maximum.  A client that uses the key as a rate limiter can
-     * try again after this time.  If 0, the JSON error has no "ttl_ms". */
-    uint64_t ttl_ms;
-    /* If `has_operation` is true, `operation` is the zero-based index of the failed operation in a
-     * batch. */
-    bool has_operation;
-    uint32_t operation;
-    /* If `has_holder` is true, the requested lock is already held, and `holder` is the value that
-     * the lock's holder stored. */
-    bool has_holder;
-    struct slice holder;
-    /* The part of a transaction that failed ("if", "then" or "else"), or NULL. */
-    const char *branch;
-    struct slice key; /* The key of the failed operation in a batch or transaction, or empty. */
-    /* After ERR_COMPACTED, the oldest revision that can still be read.  Omitted if 0. */
-    uint64_t oldest_revision;
-    uint64_t oldest_time_ms; /* The time of `oldest_revision`.  Omitted if 0. */
-};
-
 /* Sends the error response, and ends the call.  All call_fail* functions below also end the
  * call. */
 void call_fail_with(struct call *call, const struct failure *failure);
@@ -90,6 +63,20 @@ void call_fail_example(struct call *call, struct problem *problem, const char *e
 void call_fail_outcome(struct call *call, enum outcome outcome, enum err err, const char *hint,
                        const char *message);
 void call_fail_err(struct call *call, enum err err, const char *message);
+/* Writes `problem` as a JSON error object.  Use it to report an error at the end of a streaming
+ * response, when the status 200 has already been sent. */
+void call_write_problem(struct json *out, const struct problem *problem, uint64_t oldest_revision);
+/* Answers a call that is still open at shutdown with ERR_SHUTTING_DOWN, and ends it. */
+void call_abandon(struct call *call);
+
+/* Adds Holdfast-Node, Holdfast-Leader and Holdfast-Revision to `headers`. */
+void reply_common_headers(const struct worker *worker, bool secure,
+                          const struct node_status *status, struct reply_headers *headers);
+/* Writes a time as the JSON member `name`.  Omits the member if `time_ms` is 0. */
+void reply_write_time(struct json *out, const char *name, uint64_t time_ms);
+
+/* ---- Explaining why call->op has failed (op_errors.c) */
+
 /* Sends the error with which the node has completed call->op.  If the request asked for redirects
  * and another node leads, sends a redirect to the leader instead. */
 void call_fail_op(struct call *call);
@@ -107,26 +94,5 @@ void call_explain_unverified(enum err err, const char *why, struct problem *prob
 void call_explain_no_space(const struct call *call, struct problem *problem);
 /* If call->op has failed, sends its error, which ends the call, and returns true. */
 bool call_op_failed(struct call *call);
-/* Writes `problem` as a JSON error object.  Use it to report an error at the end of a streaming
- * response, when the status 200 has already been sent. */
-void call_write_problem(struct json *out, const struct problem *problem, uint64_t oldest_revision);
-/* Answers a call that is still open at shutdown with ERR_SHUTTING_DOWN, and ends it. */
-void call_abandon(struct call *call);
-
-/* Adds Holdfast-Node, Holdfast-Leader and Holdfast-Revision to `headers`. */
-void reply_common_headers(const struct worker *worker, bool secure,
-                          const struct node_status *status, struct reply_headers *headers);
-/* Writes a time as the JSON member `name`.  Omits the member if `time_ms` is 0. */
-void reply_write_time(struct json *out, const char *name, uint64_t time_ms);
-/* Writes the JSON body of an error that the HTTP server reports before any handler runs, such as a
- * malformed request. */
-http_error_body_fn reply_error_body;
-
-/* Returns the metrics label for the response counters worker->counts[row].  Each REST route has its
- * own row and label.  Two extra rows count requests to etcd's API ("etcd") and requests that match
- * no route ("none"). */
-const char *reply_row_name(const struct api *api, size_t row);
-/* The HTTP statuses that the metrics count separately.  The last slot counts all other statuses. */
-extern const int reply_statuses[STATUS_SLOTS];
 
 #endif

@@ -69,6 +69,7 @@ static const struct {
     [ERR_WITNESS] = { "witness", "this node is a witness, and has no data", 503, true },
     [ERR_TIMEOUT] = { "timeout", "the request did not finish in time", 504, true },
     [ERR_INTERNAL] = { "internal", "the node failed to serve the request", 500, false },
+    [ERR_CLUSTER_QUOTA] = { "no_space", "the storage is full", 503, false },
     [ERR_NOT_READY] = { "not_ready", "the awaited condition does not hold yet", 500, false },
     [ERR_OVERDUE] = { "overdue", "an expired key is not deleted yet", 500, false },
     [ERR_NOT_FOUND] = { "not_found", "there is no such record", 500, false },
@@ -88,6 +89,13 @@ const char *err_text(enum err err)
 {
     ASSERT((unsigned)err < ERR_COUNT);
     return table[err].text;
+}
+
+enum err err_public(enum err err)
+{
+    if (err == ERR_CLUSTER_QUOTA)
+        return ERR_NO_SPACE;
+    return err < ERR_INTERNAL ? err : ERR_INTERNAL;
 }
 
 int err_http_status(enum err err)

@@ -63,6 +63,9 @@ enum err {
     ERR_WITNESS,
     ERR_TIMEOUT,
     ERR_INTERNAL,
+    /* The write would exceed the cluster's quota (--quota).  Clients and metrics see it as
+     * ERR_NO_SPACE, but it is not retryable. */
+    ERR_CLUSTER_QUOTA,
     /* A blocking write cannot run yet, for example because it pops from an empty queue.  The node
      * keeps the write waiting, so clients never see this error. */
     ERR_NOT_READY,
@@ -88,6 +91,9 @@ const char *err_name(enum err err);
 /* Returns a sentence that describes the error to people, without a full stop.  The result is never
  * NULL. */
 const char *err_text(enum err err);
+
+/* Returns the error that clients and metrics see for `err`, which is at most ERR_INTERNAL. */
+enum err err_public(enum err err);
 
 /* Returns the HTTP status for the error.  Errors that are not meant for clients get 500. */
 int err_http_status(enum err err);

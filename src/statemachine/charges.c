@@ -222,14 +222,14 @@ static bool exceeds_quota(const struct statemachine *sm, struct growth growth, u
 enum err charges_check(struct statemachine *sm, struct growth growth)
 {
     if (exceeds_quota(sm, growth, 0))
-        return ERR_NO_SPACE;
+        return ERR_CLUSTER_QUOTA;
     return check_charge_limit(sm, growth.charge, 0);
 }
 
 enum err charges_check_claim(struct statemachine *sm, struct growth growth)
 {
     if (exceeds_quota(sm, growth, CLAIM_OVERDRAFT_BYTES))
-        return ERR_NO_SPACE;
+        return ERR_CLUSTER_QUOTA;
     return check_charge_limit(sm, growth.charge, delete_overdraft(sm) + CLAIM_OVERDRAFT_BYTES);
 }
 

@@ -6,10 +6,10 @@
  * total size of the current keys and values.  It is checked here only in cluster version 2, and
  * afterwards by quotas.h.
  *
- * Each check returns OK if the write fits, and ERR_NO_SPACE if it does not.  A write with an
- * idempotency key also needs space to store its result.  If only that space is lacking, the check
- * returns ERR_IDEMPOTENCY_FULL.  The client libraries then resend the write without its idempotency
- * key. */
+ * Each check returns OK if the write fits, and otherwise ERR_NO_SPACE or ERR_CLUSTER_QUOTA.  A
+ * write with an idempotency key also needs space to store its result.  If only that space is
+ * lacking, the check returns ERR_IDEMPOTENCY_FULL.  The client libraries then resend the write
+ * without its idempotency key. */
 #ifndef STATEMACHINE_CHARGES_H
 #define STATEMACHINE_CHARGES_H
 

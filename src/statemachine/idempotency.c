@@ -448,7 +448,8 @@ bool idempotency_stores(enum err err)
 {
     return err != ERR_UNAUTHENTICATED && err != ERR_KEY_REUSED && err != ERR_IDEMPOTENCY_FULL &&
            err != ERR_IMPORTING && err != ERR_NO_SPACE && err != ERR_OVERLOADED &&
-           err != ERR_NOT_READY && err != ERR_OVERDUE && err != ERR_QUOTA_EXCEEDED;
+           err != ERR_NOT_READY && err != ERR_OVERDUE && err != ERR_QUOTA_EXCEEDED &&
+           err != ERR_CLUSTER_QUOTA;
 }
 
 void idempotency_applied(struct statemachine *sm, const struct record *entry,

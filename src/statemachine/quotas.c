@@ -151,7 +151,7 @@ static enum err check_cluster(const struct statemachine *sm, uint64_t before, in
                  allowances[allowance].cluster_bytes))
         return OK;
     result->failed_quota.needed = reported_need(sm, change);
-    return ERR_NO_SPACE;
+    return ERR_CLUSTER_QUOTA;
 }
 
 enum err quotas_check(const struct statemachine *sm, int64_t planned_bytes,

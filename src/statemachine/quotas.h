@@ -30,8 +30,8 @@ enum allowance quotas_allowance_of(const struct statemachine *sm, struct slice k
                                    size_t value_size, uint64_t lease);
 
 /* Judges what the current entry has changed or planned (quota_table_plan) so far.  `planned_bytes`
- * is the total of the planned changes.  Returns ERR_NO_SPACE for the cluster's quota.  Returns
- * ERR_QUOTA_EXCEEDED for that of a prefix, which it then describes in `result`. */
+ * is the total of the planned changes.  Returns ERR_CLUSTER_QUOTA, or ERR_QUOTA_EXCEEDED for the
+ * quota of a prefix, which it then describes in `result`. */
 enum err quotas_check(const struct statemachine *sm, int64_t planned_bytes,
                       enum allowance allowance, struct command_result *result);
 

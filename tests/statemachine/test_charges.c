@@ -187,7 +187,7 @@ TEST(the_quota_limits_live_data)
     machine_init(&m);
     set_quota(2 * ONE_KEY);
     expect(put("a", "1"), OK);
-    expect(put("b", "12"), ERR_NO_SPACE);
+    expect(put("b", "12"), ERR_CLUSTER_QUOTA);
     ck_assert_uint_eq(m.result.needed_bytes, 0); /* no charge limit would help */
     expect(put("b", "1"), OK);
     expect(grant(7), OK);
@@ -203,16 +203,16 @@ TEST(above_the_quota_data_may_be_replaced_with_no_more)
     machine_init(&m);
     expect(put("a", "1"), OK);
     set_quota(1);
-    expect(put("a", "12"), ERR_NO_SPACE);
+    expect(put("a", "12"), ERR_CLUSTER_QUOTA);
     expect(put("a", "2"), OK);
     struct kv_op ops[] = { op_delete_prefix("a"), op_set("b", "12") };
-    expect(batch_of(ops, 2), ERR_NO_SPACE);
+    expect(batch_of(ops, 2), ERR_CLUSTER_QUOTA);
     ck_assert_str_eq(value_of(&m, "a"), "2");
     ops[1] = op_set("b", "1");
     expect(batch_of(ops, 2), OK);
     expect(revert(2), OK);
     expect(put("a", ""), OK);
-    expect(revert(2), ERR_NO_SPACE);
+    expect(revert(2), ERR_CLUSTER_QUOTA);
     machine_fini(&m);
 }
 
@@ -325,7 +325,7 @@ TEST(a_claim_may_exceed_the_quota_and_the_charge_limit_a_little)
     struct kv_op large = claim;
     large.value = slice_of(value, CLAIM_OVERDRAFT - KEY_OVERHEAD - strlen("cj0000000") + 1);
     set_quota(statemachine_account(m.sm).data_bytes);
-    expect(program_of(large), ERR_NO_SPACE);
+    expect(program_of(large), ERR_CLUSTER_QUOTA);
     large.value.size--;
     expect(program_of(large), OK);
 
@@ -403,7 +403,7 @@ TEST(a_refusal_is_the_same_after_a_crash_at_any_point)
         machine_flush(&m);
         machine_crash(&m, 0);
         if (!done)
-            expect(blob_ref(command), ERR_NO_SPACE);
+            expect(blob_ref(command), ERR_CLUSTER_QUOTA);
         ck_assert_uint_eq(charged(), before);
         ck_assert_ptr_null(statemachine_next_lease(m.sm, 0));
         blob_unref(command);

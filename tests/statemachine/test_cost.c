@@ -430,7 +430,7 @@ TEST(rolling_back_a_large_delete_needs_a_bounded_write_buffer)
     /* The one failure that a trial does not foresee: the quota. */
     const struct kv_op ops[] = { op_delete_prefix("k00"), op_set("v", value) };
     m.between = flush_trial_and_slices;
-    ck_assert_int_eq(apply_ops(&m, ops, 2)->err, ERR_NO_SPACE);
+    ck_assert_int_eq(apply_ops(&m, ops, 2)->err, ERR_CLUSTER_QUOTA);
     ck_assert_uint_gt(slices, 10);
     flush_slice(&m);
     ck_assert_uint_eq(statemachine_digest(m.sm), digest);

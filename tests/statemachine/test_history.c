@@ -338,7 +338,7 @@ TEST(a_revert_pauses_between_large_values_and_stays_within_the_quota)
     m.between = note_and_flush;
 
     machine_apply(&m, command_encode_limits(CHARGE_LIMIT_UNSET, BYTES - 1));
-    ck_assert_int_eq(apply_one(&m, op_revert("k", KEYS + 1))->err, ERR_NO_SPACE);
+    ck_assert_int_eq(apply_one(&m, op_revert("k", KEYS + 1))->err, ERR_CLUSTER_QUOTA);
     ck_assert_uint_eq(most_unsaved, 0); /* nothing was written and rolled back */
     machine_apply(&m, command_encode_limits(CHARGE_LIMIT_UNSET, BYTES));
     ck_assert_int_eq(apply_one(&m, op_revert("k", KEYS + 1))->err, OK);

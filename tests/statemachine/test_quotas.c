@@ -105,7 +105,7 @@ TEST(a_rename_works_above_either_quota_in_either_order)
         expect(batch_of((struct kv_op[]){ op_set("a/2", "1"), op_delete("a/1") }, 2), OK);
         expect(batch_of((struct kv_op[]){ op_delete("a/2"), op_set("a/3", "1") }, 2), OK);
         expect(batch_of((struct kv_op[]){ op_set("a/4", "12"), op_delete("a/3") }, 2),
-               i == 0 ? ERR_QUOTA_EXCEEDED : ERR_NO_SPACE);
+               i == 0 ? ERR_QUOTA_EXCEEDED : ERR_CLUSTER_QUOTA);
         ck_assert_str_eq(value_of(&m, "a/3"), "1");
         machine_fini(&m);
     }
@@ -290,7 +290,7 @@ static uint64_t take_all_locks(const char *prefix, size_t bytes, enum err refusa
 TEST(claims_and_then_locks_have_an_allowance_at_a_quota_far_below_the_use)
 {
     for (int i = 0; i < 2; i++) {
-        enum err refusal = i == 0 ? ERR_QUOTA_EXCEEDED : ERR_NO_SPACE;
+        enum err refusal = i == 0 ? ERR_QUOTA_EXCEEDED : ERR_CLUSTER_QUOTA;
         machine_init(&m);
         grant();
         set_many(&m, "a/j", 20000);
@@ -332,7 +332,7 @@ TEST(a_team_that_uses_up_its_allowance_in_a_full_cluster_leaves_others_their_loc
     expect(program_of(lock("b/", 0, 100)), OK);
     struct kv_op no_lock = lock("b/", 1, 100);
     no_lock.key.size--;
-    expect(program_of(no_lock), ERR_NO_SPACE);
+    expect(program_of(no_lock), ERR_CLUSTER_QUOTA);
     machine_fini(&m);
 }
 
@@ -368,7 +368,7 @@ static uint64_t take_locks_as(uint64_t token, uint64_t per_lease)
                                   .value = { filler, KIB - KEY_OVERHEAD - size },
                                   .lease = lease.id };
         if (machine_apply(&m, as_token(token, program_of(op)))->err != OK) {
-            ck_assert_int_eq(m.result.err, ERR_NO_SPACE);
+            ck_assert_int_eq(m.result.err, ERR_CLUSTER_QUOTA);
             return n;
         }
     }
@@ -426,10 +426,10 @@ TEST(locks_and_claims_work_at_a_quota_that_was_lowered_before_the_upgrade)
         expect(program_of(large), OK);
     }
     expect(cluster_quota(1), OK);
-    expect(program_of(lock("a/l", 0, 100)), ERR_NO_SPACE);
+    expect(program_of(lock("a/l", 0, 100)), ERR_CLUSTER_QUOTA);
     set_version(3);
     restart();
-    expect(program_of(claim(256 * KIB + 1)), ERR_NO_SPACE);
+    expect(program_of(claim(256 * KIB + 1)), ERR_CLUSTER_QUOTA);
     expect(program_of(claim(256 * KIB)), OK);
     expect(program_of(lock("a/l", 0, 100)), OK);
     machine_fini(&m);

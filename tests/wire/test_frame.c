@@ -219,7 +219,8 @@ TEST(local_disk_errors_are_sent_as_internal_errors)
         struct blob *blob = frame_encode(&frame);
         ck_assert_int_eq(decode_one(blob, &back), OK);
         bool is_sent = err <= ERR_INTERNAL || err == ERR_NOT_READY || err == ERR_OVERDUE;
-        ck_assert_int_eq(back.forward_reply.err, is_sent ? err : ERR_INTERNAL);
+        enum err otherwise = err == ERR_CLUSTER_QUOTA ? ERR_NO_SPACE : ERR_INTERNAL;
+        ck_assert_int_eq(back.forward_reply.err, is_sent ? err : otherwise);
         blob_unref(blob);
     }
 }

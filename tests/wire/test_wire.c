@@ -544,6 +544,19 @@ TEST(results_round_trip)
     expect_result(&(struct command_result){ .err = ERR_BAD_REQUEST });
 }
 
+/* Release 0.3.0 has one error, with the number 13, for a full disk and for the cluster's quota. */
+TEST(the_clusters_quota_shares_its_number_with_a_full_disk)
+{
+    const struct command_result refused = { .err = ERR_CLUSTER_QUOTA, .failed_quota.needed = 7 };
+    struct command_result back;
+    struct blob *blob = result_encode(&refused);
+    ck_assert_uint_eq(blob->data[0], 13);
+    ck_assert_int_eq(result_decode(blob_slice(blob), results_out, &back), OK);
+    ck_assert_int_eq(back.err, ERR_CLUSTER_QUOTA);
+    ck_assert_uint_eq(back.failed_quota.needed, 7);
+    blob_unref(blob);
+}
+
 TEST(results_hold_as_much_as_a_batch_may_return)
 {
     enum { PARTS = 16, PART_SIZE = BATCH_RESULT_MAX / PARTS };

@@ -45,8 +45,8 @@ struct rpc_error error_of(enum err err, const char *message)
         [ERR_NOT_FINALIZED] = { GRPC_FAILED_PRECONDITION, err_text(ERR_NOT_FINALIZED) },
         [ERR_TIMEOUT] = ETCD_ERROR(UNAVAILABLE, "request timed out"),
     };
-    if (known[err].text != NULL)
-        return known[err];
+    if (known[err_public(err)].text != NULL)
+        return known[err_public(err)];
     return (struct rpc_error){ fallback_code(err), message != NULL ? message : err_text(err) };
 }
 

@@ -225,7 +225,7 @@ static void fail_with(struct call *call, const struct failure *failure)
     enum err err = failure->outcome == OUTCOME_NOT_APPLIED ? failure->problem->err : ERR_TIMEOUT;
     struct rpc_error error = rpc_error_of(call, err, failure->problem->message);
     call->rest_status = err_http_status(err);
-    call->worker->errors[min_u64(err, ERR_INTERNAL)]++;
+    call->worker->errors[err_public(err)]++;
     if (err == ERR_UNAUTHENTICATED)
         error = rpc_identity_error(call);
     /* An ERR_FORBIDDEN that did not come from call->op came from the cross-origin check

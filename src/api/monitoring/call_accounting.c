@@ -305,6 +305,37 @@ static void keep_slow(const struct call *call, uint64_t key, const struct client
 
 /* ---- Requests */
 
+const int accounting_statuses[STATUS_SLOTS] = {
+    200, 201, 202, 204, 304, 307, 400, 401, 403, 404, 405, 409,
+    410, 411, 412, 413, 414, 415, 422, 429, 500, 503, 504,
+};
+
+const char *accounting_row_name(const struct api *api, size_t row)
+{
+    if (row < api->n_routes)
+        return api->routes[row].label;
+    return row == api->n_routes + ROW_ETCD ? "etcd" : "none";
+}
+
+/* Returns the index in worker->counts at which the call's response is counted. */
+static size_t row_of(const struct call *call)
+{
+    const struct api *api = call->worker->api;
+    if (call->route == NULL)
+        return api->n_routes + ROW_NONE;
+    if (call->rpc != NULL)
+        return api->n_routes + ROW_ETCD;
+    return (size_t)(call->route - api->routes);
+}
+
+static void count_status(struct call *call, int status)
+{
+    size_t slot = 0;
+    while (slot < STATUS_SLOTS - 1 && accounting_statuses[slot] != status)
+        slot++;
+    call->worker->counts[row_of(call)].by_status[slot]++;
+}
+
 /* Enters the verdict, and `counts`, into the worker's counters and the client's account. */
 static struct charged count_ending(struct call *call, const struct call_verdict *verdict,
                                    struct client_counts *counts, uint64_t now_us)
@@ -326,6 +357,7 @@ void accounting_response(struct call *call, int status, uint64_t size, uint64_t 
 {
     uint64_t took_us = now_us - call->started_us, slow_ms = call->worker->api->slow_ms;
     const struct call_verdict verdict = call_verdict_of(call, status);
+    count_status(call, status);
     if (verdict.ending == ENDING_REDIRECTED)
         return;
     histogram_add(&call->worker->classes[verdict.class].latency, took_us);
@@ -360,14 +392,13 @@ static void charge_without_response(struct call *call, struct client_counts coun
 static void name_storage_limit(struct call *call)
 {
     const struct op *op = &call->op;
-    bool has_result = op_write_result(op) != NULL;
     if (op->err == ERR_QUOTA_EXCEEDED)
         call->limit = (struct limit_name){ "the quota of a prefix" };
-    else if (op->err == ERR_NO_SPACE && has_result)
+    else if (op->err == ERR_CLUSTER_QUOTA)
         call->limit = (struct limit_name){ "--quota" };
     else if (op->err == ERR_IDEMPOTENCY_FULL)
         call->limit = (struct limit_name){ "stored idempotency keys" };
-    else if (op->err == ERR_TOO_LARGE && has_result &&
+    else if (op->err == ERR_TOO_LARGE && op_write_result(op) != NULL &&
              command_has_type(blob_slice(op->write.command), COMMAND_SET_LEASE))
         call->limit = (struct limit_name){ "the number of leases" };
 }

@@ -24,6 +24,13 @@ void accounting_end(struct call *call);
 /* Counts bytes of a stream whose response has begun. */
 void accounting_sent(struct call *call, uint64_t bytes);
 
+/* Returns the metrics label for the response counters worker->counts[row].  Each REST route has its
+ * own row and label.  Two extra rows count requests to etcd's API ("etcd") and requests that match
+ * no route ("none"). */
+const char *accounting_row_name(const struct api *api, size_t row);
+/* The HTTP statuses that the metrics count separately.  The last slot counts all other statuses. */
+extern const int accounting_statuses[STATUS_SLOTS];
+
 struct client_holdings {
     uint64_t watches, connections; /* `watches` includes waits for a lock or a condition. */
 };

@@ -8,6 +8,7 @@
 #include <api/call.h>
 #include <api/etcd/etcd_api.h>
 #include <api/http_worker.h>
+#include <api/monitoring/call_accounting.h>
 #include <api/monitoring/client_accounts.h>
 #include <api/monitoring/handlers.h>
 #include <api/monitoring/member_lag.h>
@@ -123,18 +124,18 @@ static void put_requests(FILE *out, const struct api *api, const struct collecte
     for (size_t i = 0; i < api->n_routes + OTHER_ROWS; i++) {
         uint64_t classes[6] = { 0 };
         for (size_t slot = 0; slot < STATUS_SLOTS; slot++)
-            classes[reply_statuses[slot] / 100] += collected->counts[i].by_status[slot];
+            classes[accounting_statuses[slot] / 100] += collected->counts[i].by_status[slot];
         for (int class = 2; class <= 5; class++)
             fprintf(out, "holdfast_http_requests_total{route=\"%s\",code=\"%dxx\"} %" PRIu64 "\n",
-                    reply_row_name(api, i), class, classes[class]);
+                    accounting_row_name(api, i), class, classes[class]);
     }
     begin(out, "holdfast_http_responses_total", "counter", "Responses by code, the HTTP status.");
-    for (size_t slot = 0; slot < STATUS_SLOTS && reply_statuses[slot] != 0; slot++) {
+    for (size_t slot = 0; slot < STATUS_SLOTS && accounting_statuses[slot] != 0; slot++) {
         uint64_t n = 0;
         for (size_t i = 0; i < api->n_routes + OTHER_ROWS; i++)
             n += collected->counts[i].by_status[slot];
         fprintf(out, "holdfast_http_responses_total{code=\"%d\"} %" PRIu64 "\n",
-                reply_statuses[slot], n);
+                accounting_statuses[slot], n);
     }
     begin(out, "holdfast_http_errors_total", "counter",
           "Error responses by error; overloaded, too_large and no_space mean that a limit"

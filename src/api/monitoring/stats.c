@@ -3,6 +3,7 @@
  * field's name says otherwise. */
 #include <api/call.h>
 #include <api/http_worker.h>
+#include <api/monitoring/call_accounting.h>
 #include <api/monitoring/handlers.h>
 #include <api/monitoring/metrics.h>
 #include <api/respond.h>
@@ -69,10 +70,10 @@ static void write_requests(struct json *out, const struct api *api,
             if (counts->by_status[slot] == 0)
                 continue;
             if (!opened)
-                json_open(out, reply_row_name(api, i), '{');
+                json_open(out, accounting_row_name(api, i), '{');
             opened = true;
             if (slot < STATUS_SLOTS - 1)
-                snprintf(status, sizeof status, "%d", reply_statuses[slot]);
+                snprintf(status, sizeof status, "%d", accounting_statuses[slot]);
             json_u64(out, status, counts->by_status[slot]);
             total += counts->by_status[slot];
         }

@@ -13,6 +13,7 @@
 #include <api/rest/json_reader.h>
 #include <api/rest/kv.h>
 #include <api/rest/past.h>
+#include <api/write_errors.h>
 #include <base/blob.h>
 #include <base/config/when.h>
 #include <base/encoding/json.h>
@@ -186,17 +187,20 @@ static void fail_revision(struct call *call)
     call_resolve(call, when, on_revision_examined);
 }
 
-/* Reports ERR_NO_SPACE, and asks the client not to retry automatically.  Retries would be
- * expensive, because each attempt reads all the values to restore before it finds that they do
- * not fit. */
+/* Reports a full disk or the cluster's quota, and asks the client not to retry automatically.
+ * Retries would be expensive, because each attempt reads all the values to restore before it finds
+ * that they do not fit. */
 static void fail_no_space(struct call *call)
 {
     struct problem problem;
-    call_explain_no_space(call, &problem);
+    bool is_quota = call->op.err == ERR_CLUSTER_QUOTA;
+    if (is_quota)
+        write_errors_explain_cluster_quota(call, &problem);
+    else
+        call_explain_no_space(call, &problem);
     snprintf(problem.hint, sizeof problem.hint,
              "revert fewer keys, delete others (see holdfast usage), or %s",
-             op_write_result(&call->op) != NULL ? "raise --quota on all nodes"
-                                                : "free disk space; see holdfast doctor");
+             is_quota ? "raise --quota on all nodes" : "free disk space; see holdfast doctor");
     call_fail_with(call, &(struct failure){ &problem, OUTCOME_NOT_APPLIED, .is_final = true });
 }
 
@@ -224,7 +228,7 @@ static void on_reverted(struct call *call)
                     "the keys have changed since revision %" PRIu64, reverting->op.revision);
     else if (err == ERR_NOT_FINALIZED)
         fail_not_finalized(call);
-    else if (err == ERR_NO_SPACE && (call->is_write || result != NULL))
+    else if (err == ERR_CLUSTER_QUOTA || (err == ERR_NO_SPACE && call->is_write))
         fail_no_space(call);
     else if (err == OK && result->n != 1)
         call_fail_outcome(call, OUTCOME_APPLIED, ERR_INTERNAL, "",

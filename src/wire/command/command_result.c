@@ -257,12 +257,12 @@ static bool result_err_valid(enum err err)
            err == ERR_NO_LEASE || err == ERR_KEY_REUSED || err == ERR_IDEMPOTENCY_FULL ||
            err == ERR_NO_SPACE || err == ERR_IMPORTING || err == ERR_LOCK_HELD ||
            err == ERR_KEY_NOT_FOUND || err == ERR_NOT_READY || err == ERR_OVERDUE ||
-           err == ERR_NO_QUOTA || names_quota(err);
+           err == ERR_NO_QUOTA || err == ERR_CLUSTER_QUOTA || names_quota(err);
 }
 
 static bool is_refused_by_quota(enum err err)
 {
-    return err == ERR_QUOTA_EXCEEDED || err == ERR_NO_SPACE;
+    return err == ERR_QUOTA_EXCEEDED || err == ERR_CLUSTER_QUOTA;
 }
 
 static uint64_t failure_detail(const struct command_result *result)
@@ -337,6 +337,9 @@ enum err result_decode(struct slice bytes, struct kv_result *results, struct com
         out->n = n_or_failed_op;
         return read_op_results(&reader, n_or_failed_op, results) ? OK : ERR_CORRUPT;
     }
+    /* A result that says "no disk space" is never sent or stored: the leader repeats that write. */
+    if (out->err == ERR_NO_SPACE)
+        out->err = ERR_CLUSTER_QUOTA;
     out->failed_op = n_or_failed_op;
     uint64_t detail = read_u64(&reader);
     if (is_refused_by_quota(out->err))

@@ -101,8 +101,8 @@ bool revert_next_key(struct slice *keys, struct slice *key, enum revert_action *
 
 struct command_result {
     /* OK, or the reason why the command changed nothing.
-     *   - ERR_NO_SPACE: the command would exceed the quota on the size of all keys and values, or
-     *     the charge limit.  The leader sets both with a COMMAND_LIMITS entry.
+     *   - ERR_CLUSTER_QUOTA and ERR_NO_SPACE: the command would exceed the cluster's quota and the
+     *     charge limit, respectively.  The leader sets both with a COMMAND_LIMITS entry.
      *   - ERR_IDEMPOTENCY_FULL: there is no space to store the result under the command's
      *     idempotency key.
      *

@@ -404,7 +404,7 @@ TEST(no_read_sees_a_long_delete_that_fails_in_the_end)
         ck_assert_int_eq(get(i % NODES, "many/00000", stale), OK);
         cluster_run(cluster, 5);
     }
-    ck_assert_int_eq(finish(&delete), ERR_NO_SPACE);
+    ck_assert_int_eq(finish(&delete), ERR_CLUSTER_QUOTA);
     ck_assert_uint_eq(statemachine_keys(state_of(leader)), KEYS + 1);
     cluster_free(cluster);
 }
@@ -429,7 +429,7 @@ TEST(a_lease_does_not_expire_while_a_long_entry_delays_its_keepalives)
     ck_assert(!is_done(cluster, &keepalive));
     hold_disks(false);
     ck_assert_int_eq(finish(&keepalive), OK);
-    ck_assert_int_eq(finish(&delete), ERR_NO_SPACE);
+    ck_assert_int_eq(finish(&delete), ERR_CLUSTER_QUOTA);
     cluster_run(cluster, 3 * lease.ttl_ms);
     ck_assert_ptr_null(statemachine_lease(state_of(leader), lease.id));
     cluster_free(cluster);

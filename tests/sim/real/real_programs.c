@@ -89,7 +89,7 @@ static bool on_result(struct real_world *w, struct request *request)
 {
     const struct command_result *result = request->op.write.result;
     struct slice command = blob_slice(request->command);
-    w->coverage[REAL_QUOTA_REFUSALS] += request->op.err == ERR_NO_SPACE;
+    w->coverage[REAL_QUOTA_REFUSALS] += err_public(request->op.err) == ERR_NO_SPACE;
     EXPECT(result != NULL || request->op.err != ERR_COMPACTED);
     if (result == NULL)
         return false;

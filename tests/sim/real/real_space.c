@@ -96,7 +96,7 @@ static void on_answer(struct op *op)
 {
     struct real_world *w = real_world();
     struct request *request = op->user;
-    if (op->err == ERR_NO_SPACE) {
+    if (err_public(op->err) == ERR_NO_SPACE) {
         MUST(op->outcome == OUTCOME_NOT_APPLIED, "I25: a refused write may have been applied");
         MUST(!request->deletes ||
                  (op->write.result == NULL && was_any_stalled(w, request->asked_us)),
@@ -105,7 +105,7 @@ static void on_answer(struct op *op)
     }
     if (request->asked_us == all.filler.asked_us) {
         all.filler.is_waiting = false;
-        all.filler.err = op->err;
+        all.filler.err = err_public(op->err);
     }
     op_clear(op);
     free(request);

@@ -142,7 +142,7 @@ enum err real_store_refusal(raft_index index)
     const struct blob *encoded = index <= real_store.last ? real_store.after[index].result : NULL;
     if (encoded == NULL || result_decode(blob_slice(encoded), results, &result) != OK)
         return OK;
-    return result.err == ERR_NO_SPACE || result.err == ERR_QUOTA_EXCEEDED ? result.err : OK;
+    return result.err == ERR_CLUSTER_QUOTA || result.err == ERR_QUOTA_EXCEEDED ? result.err : OK;
 }
 
 /* ---- the nodes' state machines */

@@ -42,7 +42,8 @@ static void note_entry(void)
     /* How far a list overshoots the limit depends on the slices. */
     mix(&run.reads, program->read_left < 0 ? UINT64_MAX : (uint64_t)program->read_left);
     mix(&run.digests, statemachine_digest(run.m.sm));
-    run.outcomes[run.result.err]++;
+    /* The outcomes are listed by name, and these two errors have the same. */
+    run.outcomes[run.result.err == ERR_CLUSTER_QUOTA ? ERR_NO_SPACE : run.result.err]++;
 }
 
 static void apply(enum raft_kind kind, struct blob *payload)

@@ -146,6 +146,9 @@ void check_result(const struct model *model, struct slice command, struct slice 
     struct command_result wanted;
     const struct kv_op *ops = ops_of(command);
     EXPECT_EQ(result_decode(encoded, results, &wanted), OK);
+    /* The model's result is encoded, and so has one code for the quota and the charge limit. */
+    if (wanted.err == ERR_CLUSTER_QUOTA && got->needed_bytes > 0)
+        wanted.err = ERR_NO_SPACE;
     if (got->err != wanted.err)
         check_fail(__FILE__, __LINE__, "the result is \"%s\" at %u, and should be \"%s\" at %u",
                    err_text(got->err), got->failed_op, err_text(wanted.err), wanted.failed_op);

@@ -1133,7 +1133,7 @@ struct blob *model_apply(struct model *model, const struct record *entry)
     struct blob *result = run_end(run);
     if (saved == NULL && idempotency->key.size > 0 && run->result.err != ERR_NO_SPACE &&
         run->result.err != ERR_NOT_READY && run->result.err != ERR_OVERDUE &&
-        run->result.err != ERR_QUOTA_EXCEEDED) {
+        run->result.err != ERR_QUOTA_EXCEEDED && run->result.err != ERR_CLUSTER_QUOTA) {
         ASSERT(model->n_saved < MODEL_SAVED_MAX);
         model->saved[model->n_saved++] =
             (struct model_saved){ blob_copy(idempotency->key), blob_ref(result),

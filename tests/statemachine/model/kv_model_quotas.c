@@ -76,7 +76,7 @@ enum err model_check_quotas(const struct model *model, struct kv_position before
     }
     return model->data_bytes > data_bytes && is_over(model->data_bytes, model->quota,
                                                      model->lowest_bytes, allowance.cluster_bytes)
-               ? ERR_NO_SPACE
+               ? ERR_CLUSTER_QUOTA
                : OK;
 }
 

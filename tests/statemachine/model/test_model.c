@@ -445,7 +445,7 @@ static void apply_part(struct world *world, struct replica *replica)
             seen.expired_keys += result.results[0].deleted;
         seen.overdue += result.err == ERR_OVERDUE;
         seen.orphans += world->model.n_orphans;
-        seen.over_quota += result.err == ERR_NO_SPACE && result.needed_bytes == 0;
+        seen.over_quota += result.err == ERR_CLUSTER_QUOTA;
         seen.over_bytes += result.err == ERR_QUOTA_EXCEEDED && !result.has_too_many_keys;
         seen.over_keys += result.has_too_many_keys;
         seen.reverts_over_quota += result.err == ERR_QUOTA_EXCEEDED && is_revert(entry);

@@ -6,7 +6,6 @@
 #include <auth/role_edits.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
-#include <base/job_queue.h>
 #include <base/limits.h>
 
 #include <cjson/cJSON.h>
@@ -293,13 +292,10 @@ bool token_check(const struct auth_token *token, struct problem *problem)
 
 void token_write_expiry(struct json *out, uint64_t expires_ms)
 {
-    char time[TEXT_TIME_MAX];
-    if (expires_ms == 0) {
+    if (expires_ms == 0)
         json_null(out, "expires");
-        return;
-    }
-    text_time(expires_ms, time);
-    json_text(out, "expires", time);
+    else
+        json_text(out, "expires", TIME_TEXT(expires_ms));
 }
 
 void token_write_roles(struct json *out, const struct auth_token *token)
