@@ -274,7 +274,8 @@ static bool must_grant_first(const struct call *call)
     enum err err = call->op.err;
     return waiter->has_new_lease && waiter->turn.position == 0 &&
            (err == ERR_NO_LEASE || err == ERR_CONDITION_FAILED ||
-            ((err == ERR_NO_SPACE || err == ERR_QUOTA_EXCEEDED) && call->idempotency.key.size > 0));
+            ((err == ERR_NO_SPACE || err == ERR_CLUSTER_QUOTA || err == ERR_QUOTA_EXCEEDED) &&
+             call->idempotency.key.size > 0));
 }
 
 static void grant_first(struct call *call)

@@ -91,9 +91,7 @@ static bool is_near_quota(const struct state_account *account)
 void space_alarm_on_applied(struct space_alarm *alarm, const struct node *node,
                             const struct command_result *result)
 {
-    /* ERR_NO_SPACE can mean either the quota or a full disk.  Only a full disk sets
-     * `needed_bytes`. */
-    bool is_refused_by_quota = result->err == ERR_NO_SPACE && result->needed_bytes == 0;
+    bool is_refused_by_quota = result->err == ERR_CLUSTER_QUOTA;
     bool is_used_up = alarm->refused_quota != 0;
     if (!is_refused_by_quota && !is_used_up)
         return;
