@@ -196,6 +196,15 @@ class Signals(SharedCluster):
                         self.assertEqual(self.transcript(place, WRAPPERS[wrapper], first), expected)
                         self.assertFalse(self.cluster.nodes[0].request("GET", "/locks/job").json()["held"])
 
+    def test_ctrl_c_arrives_once_if_the_wrapper_is_slow_to_start(self):
+        need("strace")
+        slow = ["strace", "-DD", "-o", "/dev/null", "--inject=rt_sigpending:delay_enter=1s"]
+        if subprocess.run([*slow, "true"], capture_output=True, check=False).returncode != 0:
+            self.skipTest("ptrace is not permitted here")
+        job = Job(self, TERMINAL + slow, WRAPPERS["exec"])
+        job.terminal.write(KEYS["Ctrl-C"])
+        self.assertEqual(job.reports(), [signal.SIGINT])
+
     def test_a_command_that_handles_a_stop_signal_decides_whether_to_stop(self):
         job = Job(self, PLACES["on a terminal"], WRAPPERS["lock"])
         for number in signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU:

@@ -10,7 +10,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -141,6 +140,7 @@ static void change_name(void)
     }
     state->command = command;
     setsid();
+    sigpending(&state->early);
     change_name();
     close(ready[1]);
 #ifdef SYS_close_range
@@ -159,7 +159,11 @@ pid_t keeper_start(struct keeper_state *state, void (*run)(const void *arg), con
     int error = errno;
     if (keeper == 0)
         become_keeper(state, parent, ready, run, arg);
+    /* The keeper knows only the signals since its fork.  We look before the command can run. */
+    sigset_t early;
+    sigpending(&early);
     await_keeper(ready);
+    sigorset(&state->early, &state->early, &early);
     if (state->command != 0)
         return keeper;
     if (keeper > 0 && waitpid(keeper, &how, 0) == keeper)

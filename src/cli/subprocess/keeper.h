@@ -15,14 +15,18 @@
 #ifndef CLI_SUBPROCESS_KEEPER_H
 #define CLI_SUBPROCESS_KEEPER_H
 
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdint.h>
 #include <sys/types.h>
 
 /* Lies in memory that the keeper shares with its parent. */
 struct keeper_state {
-    _Atomic uint64_t deadline_ms; /* By clock_boot_ms.  The parent writes only this member. */
+    _Atomic uint64_t deadline_ms; /* By clock_boot_ms.  The parent writes it. */
     _Atomic pid_t command;
+    /* The signals that reached our group before the command ran, which it may have missed.  Once
+     * keeper_start has returned, this belongs to the parent. */
+    sigset_t early;
     atomic_bool overdue; /* The deadline has passed. */
     atomic_bool stopped; /* The command is suspended.  The parent gets SIGCHLD at each change. */
     /* Once `ended` is true, `how` has the command's status from waitpid, and the parent gets

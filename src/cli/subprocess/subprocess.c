@@ -138,7 +138,6 @@ static bool start(struct subprocess *command, struct invocation invocation, uint
         return print_failure("cannot start a process: %s", strerror(error));
     }
     command->tree.root = command->keeper;
-    sigpending(&command->early);
     return true;
 }
 
@@ -222,8 +221,9 @@ static bool forward(struct subprocess *command, const siginfo_t *info, pid_t gro
 {
     int signal = info->si_signo;
     pid_t pid = running_pid(command);
-    bool is_for_group = is_from_terminal_to_group(info) && !sigismember(&command->early, signal);
-    sigdelset(&command->early, signal);
+    sigset_t *early = &command->shared->early;
+    bool is_for_group = is_from_terminal_to_group(info) && !sigismember(early, signal);
+    sigdelset(early, signal);
     if (group == getpgrp() && is_for_group)
         return true;
     if (group != getpgrp() && (is_for_group || signal == SIGINT))
@@ -243,7 +243,9 @@ static void pass_signal(struct subprocess *command, const siginfo_t *info)
     int signal = info->si_signo;
     if (command->drops_user_signals && (signal == SIGUSR1 || signal == SIGUSR2))
         return;
-    pid_t pid = running_pid(command), group = pid != 0 ? getpgid(pid) : getpgrp();
+    pid_t pid = running_pid(command), group = getpgid(pid); /* ours, for the pid 0 */
+    if (group < 0) /* The keeper has just reaped the command. */
+        group = getpgrp();
     uint64_t now_ms = clock_boot_ms();
     if (interrupt_is_stop_signal(signal) && !has_signal_in(pid, PROCESS_IGNORED_SIGNALS, signal)) {
         command->stop_signal = signal;

@@ -44,7 +44,6 @@ struct subprocess {
     pid_t keeper; /* 0 once it has exited. */
     struct keeper_state *shared;
     struct process_tree tree;
-    sigset_t early;        /* These signals were pending before the command ran. */
     int stop_signal;       /* It has arrived, and this process has not yet stopped for it. */
     bool stops_by_default; /* The command does not catch `stop_signal`. */
     bool drops_user_signals;
