@@ -512,5 +512,5 @@ uint64_t holdfast_lease_left_ms(struct holdfast_lease *lease)
     pthread_mutex_lock(&lease->lock);
     uint64_t valid_until_ms = lease->valid_until_ms;
     pthread_mutex_unlock(&lease->lock);
-    return valid_until_ms - min_u64(valid_until_ms, monotonic_ms());
+    return saturating_sub(valid_until_ms, monotonic_ms());
 }

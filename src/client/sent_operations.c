@@ -32,8 +32,7 @@ static bool any_operation(const struct request *request, bool (*matches)(const c
 
 static bool has_type(const cJSON *op, const char *type)
 {
-    const char *text = tree_text(op, "type");
-    return text != NULL && strcmp(text, type) == 0;
+    return strcmp(tree_text_or_empty(op, "type"), type) == 0;
 }
 
 static bool returns_data(const cJSON *op)

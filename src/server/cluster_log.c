@@ -8,6 +8,7 @@
  * passes them on to the node.  Nothing here changes what the node does. */
 #include <server/cluster_log.h>
 
+#include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
@@ -167,8 +168,7 @@ static bool log_leader(const struct cluster_log *log, const struct node_status *
  * election timeouts, to avoid reporting a live voter as silent. */
 static uint64_t silence_limit_ms(const struct cluster_log *log)
 {
-    uint64_t elections_ms = 3 * log->process->options.election.max_ms;
-    return elections_ms > WAITING_FIRST_MS ? elections_ms : WAITING_FIRST_MS;
+    return max_u64(3 * log->process->options.election.max_ms, WAITING_FIRST_MS);
 }
 
 struct voter_count {

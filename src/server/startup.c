@@ -129,10 +129,8 @@ static int open_lmdb(struct process *process, struct storage_options *options)
     options->log_map_bytes = process->options.log_map_bytes;
     options->state_map_bytes = process->options.state_map_bytes;
     process->check = server_watch_damage(process);
-    if (storage_check_maps(options, &why) != OK) {
-        options_add_lines(&process->options, &why);
-        return refuse_start(why.text);
-    }
+    if (storage_check_maps(options, &why) != OK)
+        return options_refuse(&process->options, &why);
     /* A full check of the files can take a long time.  Meanwhile, a temporary thread stands in for
      * the node: it answers health probes, and pings systemd's watchdog. */
     struct stand_in *stand_in = NULL;

@@ -5,6 +5,7 @@
 #include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
 #include <base/os/clock.h>
+#include <base/os/descriptors.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <cli/commands.h>
@@ -187,10 +188,7 @@ static void draw(const char *text)
     }
     fputs("\033[J\033[?7h", out);
     require_memory(fclose(out) == 0);
-    for (size_t done = 0; done < size;) {
-        ssize_t n = write(STDOUT_FILENO, frame + done, size - done);
-        done = n > 0 ? done + (size_t)n : size;
-    }
+    descriptors_write_all(STDOUT_FILENO, frame, size);
     free(frame);
 }
 

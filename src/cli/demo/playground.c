@@ -15,6 +15,7 @@
 #include <api/web_file.h>
 #include <base/blob.h>
 #include <base/encoding/json.h>
+#include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/error_text.h>
 #include <base/os/clock.h>
@@ -120,9 +121,8 @@ static bool act(struct demo *demo, unsigned i, const char *action, const char *p
 
 static void on_action(struct playground *playground, struct http_request *request)
 {
-    struct slice path = http_request_path(request);
     char text[64], name[32], action[16], peer[32] = "";
-    snprintf(text, sizeof text, "%.*s", (int)path.size, (const char *)path.data);
+    text_copy(text, sizeof text, http_request_path(request));
     if (sscanf(text, "/nodes/%31[^/]/%15[^/]/%31s", name, action, peer) >= 2)
         for (unsigned i = 0; i < playground->demo->n_nodes; i++)
             if (strcmp(name, playground->demo->nodes[i].name) == 0 &&
@@ -237,12 +237,11 @@ struct playground *playground_new(struct event_base *base, struct demo *demo)
     }
     snprintf(playground->url, sizeof playground->url, "http://localhost:%u",
              http_server_port(playground->server));
-    size_t used = (size_t)snprintf(playground->policy, sizeof playground->policy,
-                                   "default-src 'none'; script-src 'self'; style-src 'self'; "
-                                   "img-src 'self'; frame-ancestors 'none'; connect-src 'self'");
+    snprintf(playground->policy, sizeof playground->policy,
+             "default-src 'none'; script-src 'self'; style-src 'self'; "
+             "img-src 'self'; frame-ancestors 'none'; connect-src 'self'");
     for (unsigned i = 0; i < demo->n_nodes; i++)
-        used += (size_t)snprintf(playground->policy + used, sizeof playground->policy - used, " %s",
-                                 demo->nodes[i].url);
+        text_append(playground->policy, sizeof playground->policy, " ", demo->nodes[i].url);
     demo->page = playground->url;
     return playground;
 }

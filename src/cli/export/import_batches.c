@@ -132,8 +132,7 @@ static bool grant(struct importer *importer, struct new_lease *lease)
     struct holdfast_result *result =
         holdfast_request(importer->db, "POST", "/leases", holdfast_text(body), importer->call);
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
-    const char *id = tree_text(json, "lease");
-    snprintf(lease->id, sizeof lease->id, "%s", id != NULL ? id : "");
+    tree_copy_text(json, "lease", lease->id, sizeof lease->id);
     cJSON_Delete(json);
     return note_result(importer, result);
 }

@@ -143,18 +143,6 @@ int client_compact(struct session *session, int argc, char **argv)
 
 /* ---- undoing a delete */
 
-static bool is_printable(struct holdfast_bytes bytes)
-{
-    const unsigned char *p = bytes.data;
-    for (size_t i = 0; i < bytes.size;) {
-        size_t character_size = text_printable(p + i, bytes.size - i);
-        if (character_size == 0)
-            return false;
-        i += character_size;
-    }
-    return true;
-}
-
 void client_print_connection(FILE *out, const struct connect *connect)
 {
     const char *const texts[][2] = {
@@ -174,7 +162,8 @@ void client_print_revert(FILE *out, const struct session *session, const char *f
                          uint64_t revision, struct holdfast_bytes key_or_prefix)
 {
     const struct client_flags *flags = &session->flags;
-    bool percent = flags->percent || !is_printable(key_or_prefix);
+    struct slice word = slice_of(key_or_prefix.data, key_or_prefix.size);
+    bool percent = flags->percent || !text_is_printable(word);
     fputs(session->in_shell ? "revert" : "holdfast revert", out);
     if (!session->in_shell)
         client_print_connection(out, &flags->connect);
@@ -188,7 +177,7 @@ void client_print_revert(FILE *out, const struct session *session, const char *f
         before = " --prefix=";
     else if (*(const char *)key_or_prefix.data == '-')
         before = " -- ";
-    text_shell_word(out, before, slice_of(key_or_prefix.data, key_or_prefix.size), percent);
+    text_shell_word(out, before, word, percent);
 }
 
 void client_print_undo(const struct session *session, struct holdfast_bytes key_or_prefix,

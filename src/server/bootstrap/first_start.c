@@ -11,6 +11,7 @@
 #include <server/bootstrap/first_start.h>
 
 #include <base/config/values.h>
+#include <base/encoding/text.h>
 #include <base/limits.h>
 #include <base/log.h>
 #include <base/os/address.h>
@@ -57,10 +58,9 @@ static void format_member_list(struct node_config *config)
     static_assert(VOTERS_MAX * (ADDRESS_MAX + 1) <= META_TEXT_MAX, "the list fits in its row");
     ASSERT(config->n_members <= VOTERS_MAX);
     char *out = config->identity.members;
-    size_t used = 0;
+    out[0] = '\0';
     for (uint32_t i = 0; i < config->n_members; i++)
-        used += (size_t)snprintf(out + used, META_TEXT_MAX - used, "%s%s", i > 0 ? "," : "",
-                                 config->members[i].raft_addr);
+        text_append(out, META_TEXT_MAX, ",", config->members[i].raft_addr);
 }
 
 void server_live_settings(const struct options *options, struct node_config *config)

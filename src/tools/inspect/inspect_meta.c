@@ -30,8 +30,7 @@ static bool on_row(void *arg, struct slice key, struct slice text)
     FILE *out = print->inspect->out;
     if (print->inspect->json) {
         char name[META_KEY_MAX + 1];
-        snprintf(name, sizeof name, "%.*s", key.size < META_KEY_MAX ? (int)key.size : META_KEY_MAX,
-                 (const char *)key.data);
+        text_copy(name, sizeof name, key);
         json_bytes(&print->json, name, text);
         return true;
     }

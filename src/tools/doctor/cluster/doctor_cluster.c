@@ -118,12 +118,10 @@ static void read_space(const cJSON *json, struct observed_space *out)
 static void read_limits(const cJSON *list, uint64_t turned_away[OVERLOAD_COUNT])
 {
     const cJSON *item;
-    char name[32];
     cJSON_ArrayForEach(item, list)
     {
-        tree_copy_text(item, "limit", name, sizeof name);
         for (enum overload limit = 0; limit < OVERLOAD_COUNT; limit++)
-            if (strcmp(name, overload_report(limit).name) == 0)
+            if (strcmp(tree_text_or_empty(item, "limit"), overload_report(limit).name) == 0)
                 turned_away[limit] = number(item, "total");
     }
 }
@@ -157,9 +155,7 @@ static void read_token_warnings(const cJSON *list, struct token_warnings *out)
 static void read_protections(const cJSON *status, struct observed_node *out)
 {
     const cJSON *optional = tree_get(status, "optional");
-    char peers[16];
-    tree_copy_text(tree_get(status, "tls"), "peers", peers, sizeof peers);
-    out->lacks_peer_tls = strcmp(peers, "none") == 0;
+    out->lacks_peer_tls = strcmp(tree_text_or_empty(tree_get(status, "tls"), "peers"), "none") == 0;
     out->peer_tls_is_optional = read_optional(optional, "peer-tls").is_optional;
     out->client_tls = read_optional(optional, "client-tls");
     out->auth = read_optional(optional, "auth");
@@ -293,10 +289,8 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
         member->match = number(item, "match_index");
         member->supported = number(item, "supported_version");
         member->lag = number(item, "lag");
-        char health[16];
-        tree_copy_text(item, "health", health, sizeof health);
         for (enum health i = 0; i < HEALTH_COUNT; i++)
-            if (strcmp(health, health_name(i)) == 0)
+            if (strcmp(tree_text_or_empty(item, "health"), health_name(i)) == 0)
                 member->health = i;
     }
     cJSON_Delete(json);
