@@ -163,7 +163,7 @@ static void print_role(const cJSON *role)
     putchar('\n');
 }
 
-static void print_roles(cJSON *json)
+static void print_roles(const struct client_flags *, cJSON *json)
 {
     cJSON *role;
     cJSON *roles = tree_get(json, "roles");
@@ -224,7 +224,7 @@ int client_role(struct session *session, int argc, char **argv)
 
 /* ---- token */
 
-static void print_tokens(cJSON *json)
+static void print_tokens(const struct client_flags *, cJSON *json)
 {
     static const char *const headings[] = { "NAME", "ID", "ROLES", "EXPIRES", "BY" };
     static const char *const names[] = { "name", "id", "roles", "expires", "by" };
@@ -241,9 +241,8 @@ static void print_tokens(cJSON *json)
 
 /* Prints a new token.  Only the token's secret goes to standard output, so that the user can
  * redirect the secret to a file. */
-static void print_secret(const struct client_flags *flags, const struct holdfast_result *result)
+static void print_secret(const struct client_flags *flags, cJSON *json)
 {
-    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
     const char *secret = tree_text(json, "token");
     const char *name = CELL(json, "name"), *roles = CELL(json, "roles");
     const char *expires = CELL(json, "expires");
@@ -259,7 +258,6 @@ static void print_secret(const struct client_flags *flags, const struct holdfast
         fprintf(stderr, "  holdfast cert issue %s\n", issued);
     if (secret != NULL)
         puts(secret);
-    cJSON_Delete(json);
 }
 
 /* A repeated `token create NAME > FILE` has cost the secret, because the shell empties the file. */
@@ -304,7 +302,7 @@ static int create_token(struct session *session, const char *name)
     if (strcmp(result->code, "token_exists") == 0)
         return fail_name_taken(session, result, name);
     secret_output(stdout);
-    return client_show(session, result, print_secret);
+    return client_show_parsed(session, result, print_secret);
 }
 
 int client_token(struct session *session, int argc, char **argv)
@@ -330,7 +328,7 @@ int client_token(struct session *session, int argc, char **argv)
 
 /* ---- whoami */
 
-static void print_identity(cJSON *json)
+static void print_identity(const struct client_flags *, cJSON *json)
 {
     const char *identity = CELL(json, "identity"), *kind = CELL(json, "kind");
     const char *roles = CELL(json, "roles"), *expires = CELL(json, "expires");

@@ -46,28 +46,20 @@ void quota_print_row(const cJSON *object, bool percent)
     putchar('\n');
 }
 
-static cJSON *parse(const struct holdfast_result *result)
+static void print_list(const struct client_flags *flags, cJSON *json)
 {
-    return cJSON_ParseWithLength(result->json.data, result->json.size);
-}
-
-static void print_list(const struct client_flags *flags, const struct holdfast_result *result)
-{
-    cJSON *json = parse(result), *quotas = tree_get(json, "quotas"), *quota;
+    cJSON *quotas = tree_get(json, "quotas"), *quota;
     if (cJSON_GetArraySize(quotas) > 0)
         quota_print_heading();
     else
         puts("there are no quotas on the keys that you may read; set one with: " EXAMPLE);
     cJSON_ArrayForEach(quota, quotas) quota_print_row(quota, flags->percent);
-    cJSON_Delete(json);
 }
 
-static void print_one(const struct client_flags *flags, const struct holdfast_result *result)
+static void print_one(const struct client_flags *flags, cJSON *json)
 {
-    cJSON *json = parse(result);
     quota_print_heading();
     quota_print_row(json, flags->percent);
-    cJSON_Delete(json);
 }
 
 /* Returns true, and reports the progress, if the quota in `result` is still being counted. */
@@ -76,7 +68,7 @@ static bool report_counting(const struct holdfast_result *result)
     struct quota_row row;
     if (result->error != HOLDFAST_OK)
         return false;
-    cJSON *json = parse(result);
+    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
     quota_row_read(json, "prefix", &row);
     cJSON_Delete(json);
     if (row.is_counting)
@@ -103,7 +95,7 @@ static int set_quota(struct session *session, struct holdfast_bytes prefix)
     if (lifts && strcmp(result->code, "bad_request") == 0)
         return client_fail_with(session, result,
                                 "to lift a quota's last limit: holdfast quota delete PREFIX");
-    return client_show(session, result, print_one);
+    return client_show_parsed(session, result, print_one);
 }
 
 static int delete_quota(struct session *session, struct holdfast_bytes prefix)
@@ -125,8 +117,7 @@ int client_quota(struct session *session, int argc, char **argv)
     if (has_limit && !sets)
         return usage_error("--bytes and --keys are only for: holdfast quota set PREFIX");
     if (strcmp(what, "list") == 0 && argc <= 1)
-        return client_show(session, holdfast_document(session->db, "/quotas", &session->call),
-                           print_list);
+        return client_get_and_show(session, "/quotas", print_list);
     if (argc != 2 || (!sets && strcmp(what, "delete") != 0))
         return usage_error("quota takes: list | set PREFIX | delete PREFIX, as in: " EXAMPLE);
     if (sets && !has_limit)

@@ -283,7 +283,7 @@ int client_info(struct session *session, int argc, char **argv)
 
 /* ---- stats and health */
 
-static void print_indented(cJSON *json)
+static void print_indented(const struct client_flags *, cJSON *json)
 {
     char *text = cJSON_Print(json);
     if (text != NULL)

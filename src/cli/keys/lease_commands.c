@@ -8,6 +8,7 @@
 #include <base/limits.h>
 #include <base/slice.h>
 #include <cli/commands.h>
+#include <cli/session/client_flags.h>
 #include <cli/session/output.h>
 #include <cli/session/session.h>
 
@@ -15,22 +16,22 @@
 #include <stdio.h>
 #include <string.h>
 
-static void print_id(cJSON *json)
+static void print_id(const struct client_flags *, cJSON *json)
 {
     puts(CELL(json, "lease"));
 }
 
-static void print_kept(cJSON *json)
+static void print_kept(const struct client_flags *, cJSON *json)
 {
     printf("renewed for %s\n", CELL(json, "ttl_ms"));
 }
 
-static void print_revoked(cJSON *json)
+static void print_revoked(const struct client_flags *, cJSON *json)
 {
     printf("revoked, with %s\n", COUNTED(tree_number(json, "deleted", 0), "key"));
 }
 
-static void print_leases(cJSON *json)
+static void print_leases(const struct client_flags *, cJSON *json)
 {
     static const char *const headings[] = { "LEASE", "TTL", "KEYS" };
     static const char *const names[] = { "lease", "ttl_ms", "keys_count" };

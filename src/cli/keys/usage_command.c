@@ -62,7 +62,7 @@ static void print_prefixes(const cJSON *usage, bool percent)
     cJSON_Delete(others);
 }
 
-static void print_parsed(const struct client_flags *flags, const cJSON *usage)
+static void print_usage(const struct client_flags *flags, cJSON *usage)
 {
     struct quota_row next;
     printf("%s in %s%s\n", SIZE_TEXT(tree_number(usage, "bytes", 0)),
@@ -81,13 +81,6 @@ static void print_parsed(const struct client_flags *flags, const cJSON *usage)
         text_shell_word(stdout, " --start=", quota_row_name(&next), percent);
         putchar('\n');
     }
-}
-
-static void print_usage(const struct client_flags *flags, const struct holdfast_result *result)
-{
-    cJSON *usage = cJSON_ParseWithLength(result->json.data, result->json.size);
-    print_parsed(flags, usage);
-    cJSON_Delete(usage);
 }
 
 /* ---- --depth */
@@ -148,7 +141,7 @@ static int show_with_quotas(struct session *session, struct holdfast_result *res
     if (text != NULL)
         puts(text);
     else
-        print_parsed(&session->flags, usage);
+        print_usage(&session->flags, usage);
     cJSON_free(text);
     cJSON_Delete(quotas);
     cJSON_Delete(usage);
@@ -187,5 +180,5 @@ int client_usage(struct session *session, int argc, char **argv)
     if (session->flags.depth > 0)
         return show_by_depth(session, &range);
     result = holdfast_usage(session->db, range.prefix, range.start, &session->call);
-    return client_show(session, result, print_usage);
+    return client_show_parsed(session, result, print_usage);
 }

@@ -235,17 +235,17 @@ int client_show(struct session *session, struct holdfast_result *result, client_
 }
 
 int client_show_parsed(struct session *session, struct holdfast_result *result,
-                       void (*print)(cJSON *json))
+                       client_print_parsed_fn *print)
 {
     if (result->error == HOLDFAST_OK && !session->flags.json) {
         cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
-        print(json);
+        print(&session->flags, json);
         cJSON_Delete(json);
     }
     return client_show(session, result, NULL);
 }
 
-int client_get_and_show(struct session *session, const char *path, void (*print)(cJSON *json))
+int client_get_and_show(struct session *session, const char *path, client_print_parsed_fn *print)
 {
     return client_show_parsed(session, holdfast_document(session->db, path, &session->call), print);
 }

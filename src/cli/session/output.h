@@ -38,12 +38,13 @@ typedef void client_print_fn(const struct client_flags *flags,
  * success, prints the raw response if --output=json was given.  Without that flag, calls `print`,
  * or prints nothing if `print` is NULL. */
 int client_show(struct session *session, struct holdfast_result *result, client_print_fn *print);
+typedef void client_print_parsed_fn(const struct client_flags *flags, cJSON *json);
 /* Like client_show, but `print` gets the parsed JSON of the response. */
 int client_show_parsed(struct session *session, struct holdfast_result *result,
-                       void (*print)(cJSON *json));
+                       client_print_parsed_fn *print);
 /* Sends a GET for `path`, and prints the response as client_show_parsed does.  Returns the exit
  * status. */
-int client_get_and_show(struct session *session, const char *path, void (*print)(cJSON *json));
+int client_get_and_show(struct session *session, const char *path, client_print_parsed_fn *print);
 
 /* Prints the body of the response unchanged, and ends it with a newline if it has none. */
 void client_print_json(const struct holdfast_result *result);
