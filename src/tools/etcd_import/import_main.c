@@ -149,16 +149,6 @@ static int use_cluster(struct import *import)
     return IMPORT_INCOMPLETE;
 }
 
-static unsigned count_modes(const struct import *import)
-{
-    const bool modes[] = { import->follow, import->abort, import->back, import->dry_run };
-    unsigned n = 0;
-    for (size_t i = 0; i < sizeof modes / sizeof modes[0]; i++)
-        if (modes[i])
-            n++;
-    return n;
-}
-
 int etcd_import_command(int argc, char **argv)
 {
     static const struct usage usage = {
@@ -178,7 +168,7 @@ int etcd_import_command(int argc, char **argv)
     int status = command_read(&usage, &argc, argv, &import);
     if (status != COMMAND_CONTINUE)
         return status;
-    if (count_modes(&import) > 1)
+    if (import.follow + import.abort + import.back + import.dry_run > 1)
         return usage_error("give at most one of --follow, --abort, --back and --dry-run");
     setvbuf(stdout, NULL, _IOLBF, 0);
     status = import.abort ? COMMAND_OK : open_etcd(&import, argc > 0 ? argv[0] : NULL);
