@@ -42,7 +42,6 @@ static bool read_key_ttl(const struct flag *flag, const char *text, void *at,
     return strcmp(text, "keep") == 0 || flag_duration(flag, text, at, why);
 }
 
-/* The owner must be able to read a file, or the next pull could not compare it. */
 static bool suggest_none(struct error_text *why)
 {
     text_append(why->text, sizeof why->text, "; ", "to lift the limit, write none");
@@ -67,6 +66,7 @@ static bool read_size_limit(const struct flag *flag, const char *text, void *at,
     return read_none(text, at) || flag_size(flag, text, at, why) || suggest_none(why);
 }
 
+/* The owner must be able to read a file, or the next pull could not compare it. */
 static bool read_permissions(const struct flag *flag, const char *text, void *at,
                              struct error_text *why)
 {
