@@ -13,6 +13,7 @@
 #include <storage/datadir/create.h>
 #include <storage/datadir/directory_access.h>
 #include <storage/datadir/directory_lock.h>
+#include <storage/datadir/directory_scan.h>
 #include <storage/datadir/handover_request.h>
 #include <storage/datadir/identity_check.h>
 #include <storage/datadir/markers.h>
@@ -24,7 +25,6 @@
 #include <storage/lmdb_version_check.h>
 #include <storage/meta_table.h>
 #include <storage/snapshot/snapshot_file.h>
-#include <storage/snapshot/snapshot_progress.h>
 #include <storage/snapshot/snapshot_swap.h>
 #include <storage/storage.h>
 #include <wire/node_identity.h>
@@ -33,7 +33,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -89,16 +88,7 @@ static int make_path(const char *path)
 
 /* ---- Checking the contents */
 
-struct contents {
-    bool lock, log, state, creating, old_state, incoming;
-    /* One of Holdfast's own file names, such as "log", that was found in the directory.  Empty if
-     * there is none. */
-    char reserved[NAME_MAX + 1];
-    /* The name of one file in the directory that is not Holdfast's, or empty if there is none. */
-    char other[NAME_MAX + 1];
-};
-
-static int list_contents(const char *path, struct contents *out)
+static int list_contents(const char *path, struct directory_scan *out)
 {
     memset(out, 0, sizeof *out);
     DIR *dir = opendir(path);
@@ -106,55 +96,38 @@ static int list_contents(const char *path, struct contents *out)
         return errno;
     struct dirent *entry;
     errno = 0;
-    while ((entry = readdir(dir)) != NULL) {
-        const char *name = entry->d_name;
-        if (strcmp(name, "LOCK") == 0)
-            out->lock = true;
-        else if (strcmp(name, "log") == 0)
-            out->log = true;
-        else if (strcmp(name, "state") == 0)
-            out->state = true;
-        else if (strcmp(name, CREATING_DIRECTORY) == 0)
-            out->creating = true;
-        else if (strcmp(name, OLD_STATE_DIRECTORY) == 0)
-            out->old_state = true;
-        else if (strcmp(name, INCOMING_DIRECTORY) == 0)
-            out->incoming = true;
-        if (directory_uses_name(name))
-            snprintf(out->reserved, sizeof out->reserved, "%s", name);
-        else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && !marker_is_name(name) &&
-                 /* The root of an otherwise empty file system has the folder lost+found. */
-                 strcmp(name, "lost+found") != 0)
-            snprintf(out->other, sizeof out->other, "%s", name);
-    }
+    while ((entry = readdir(dir)) != NULL)
+        directory_scan_entry(out, entry->d_name);
     int code = errno;
     closedir(dir);
     return code;
 }
 
 /* Returns OK if the directory holds a node, or if a node can be created in it. */
-static enum err check_contents(const char *path, const struct contents *found,
+static enum err check_contents(const char *path, const struct directory_scan *found,
                                struct error_text *why)
 {
     /* Installing a snapshot renames `state` to `state.old`, and then the incoming snapshot to
      * `state`.  After a crash between the two renames, `state` is missing but nothing is lost. */
     bool is_between_renames = found->old_state && found->incoming;
-    if (found->log && (found->state || is_between_renames) && files_has_environment(path, "log"))
+    if (found->log_folder && (found->state_folder || is_between_renames) &&
+        files_has_environment(path, "log"))
         return OK; /* The directory holds a node, and any additional files are harmless. */
-    bool was_node = found->lock || files_has_environment(path, found->log ? "log" : "state");
-    if (was_node && found->log != found->state && !found->creating)
+    bool was_node = found->lock || files_has_environment(path, found->log_folder ? "log" : "state");
+    if (was_node && found->log_folder != found->state_folder && !found->creating)
         return storage_fail(why, ERR_CORRUPT,
                             "the data directory %.300s has lost its folder %s; " DAMAGE_ADVICE,
-                            path, found->log ? "state" : "log");
+                            path, found->log_folder ? "state" : "log");
     if (!found->lock && found->reserved[0] != '\0')
         return storage_fail(why, ERR_FOREIGN,
                             "the directory %.200s is not Holdfast's, and the name \"%.60s\" is "
                             "taken in it; choose another --data-dir",
-                            path, found->log ? "log" : found->reserved);
+                            path, found->log_folder ? "log" : found->reserved);
     return OK;
 }
 
-static enum err read_contents(const char *path, struct contents *found, struct error_text *why)
+static enum err read_contents(const char *path, struct directory_scan *found,
+                              struct error_text *why)
 {
     enum err err = lmdb_version_check_directory(path, why);
     if (err != OK)
@@ -164,7 +137,7 @@ static enum err read_contents(const char *path, struct contents *found, struct e
                      : storage_fail_code(why, code, "read", path);
 }
 
-static void warn_of_other_files(const char *path, const struct contents *found)
+static void warn_of_other_files(const char *path, const struct directory_scan *found)
 {
     if (found->other[0] != '\0')
         log_warn("creating a node in a directory that holds other files", "path=%s file=\"%s\"",
@@ -216,16 +189,16 @@ static enum err open_existing_or_create(struct data_directory *dir, struct ident
                                         enum startup_check check, struct error_text *why)
 {
     const char *path = dir->path;
-    struct contents found;
+    struct directory_scan found;
     enum err err = read_contents(path, &found, why);
-    if (err == OK && found.log)
+    if (err == OK && found.log_folder)
         err = flush_renames(path, why);
     if (err == OK && found.creating)
-        err = create_clean_up(path, found.log, why);
+        err = create_clean_up(path, found.log_folder, why);
     if (err != OK)
         return err;
-    if (found.log)
-        return open_existing(dir, identity, found.state, check, why);
+    if (found.log_folder)
+        return open_existing(dir, identity, found.state_folder, check, why);
     warn_of_other_files(path, &found);
     /* `incarnation_chosen` means that the node is joining a cluster and has already sent it an
      * incarnation, so keep that one.
@@ -246,7 +219,8 @@ static enum err open_existing_or_create(struct data_directory *dir, struct ident
 }
 
 /* Creates `path` and its parents if necessary, and lists and checks its contents. */
-static enum err ensure_directory(const char *path, struct contents *found, struct error_text *why)
+static enum err ensure_directory(const char *path, struct directory_scan *found,
+                                 struct error_text *why)
 {
     why->text[0] = '\0';
     int code = make_path(path);
@@ -290,7 +264,7 @@ void data_directory_prepare_start(const char *path)
 /* Creates the directory if necessary, and locks it.  The caller closes *out even after an error. */
 static enum err open_locked(const char *path, struct data_directory **out, struct error_text *why)
 {
-    struct contents found;
+    struct directory_scan found;
     struct data_directory *dir = memory_new(sizeof *dir);
     dir->lock_fd = -1;
     dir->path = memory_strdup(path);
@@ -400,12 +374,12 @@ static unsigned count_missing_directories(const char *path)
 enum err data_directory_announce_restore(const char *path, struct restore_announcement *out,
                                          struct error_text *why)
 {
-    struct contents found;
+    struct directory_scan found;
     enum err err = data_directory_act_as_owner(path, why);
     *out = (struct restore_announcement){ .directories_made = count_missing_directories(path) };
     if (err == OK)
         err = ensure_directory(path, &found, why);
-    if (err == OK && found.log)
+    if (err == OK && found.log_folder)
         err = refuse_occupied(path, why);
     if (err == OK) {
         out->has_made_marker = !files_exist(path, RESTORING_FILE);
@@ -444,9 +418,9 @@ void data_directory_withdraw_restore(const char *path, const struct restore_anno
 static enum err create_from_snapshot(const char *path, struct identity *identity,
                                      struct creation *creation, struct error_text *why)
 {
-    struct contents found;
+    struct directory_scan found;
     enum err err = read_contents(path, &found, why);
-    if (err == OK && found.log)
+    if (err == OK && found.log_folder)
         err = refuse_occupied(path, why);
     if (err == OK && found.creating)
         err = create_clean_up(path, false, why);

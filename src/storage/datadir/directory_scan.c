@@ -2,6 +2,7 @@
  * lock, without changing or locking anything. */
 #include <storage/datadir/directory_scan.h>
 
+#include <base/encoding/text.h>
 #include <base/slice.h>
 #include <storage/datadir/create.h>
 #include <storage/datadir/data_directory.h>
@@ -28,24 +29,20 @@
 #include <string.h>
 #include <unistd.h>
 
-static void classify_entry(struct directory_scan *out, const char *path, const char *name)
+void directory_scan_entry(struct directory_scan *out, const char *name)
 {
-    if (strcmp(name, "LOCK") == 0)
-        out->lock = true;
-    else if (strcmp(name, "log") == 0)
-        out->log = files_has_environment(path, name);
-    else if (strcmp(name, STATE_DIRECTORY) == 0)
-        out->state = files_has_environment(path, name);
-    else if (strcmp(name, CREATING_DIRECTORY) == 0)
-        out->creating = true;
-    else if (strcmp(name, RESTORING_FILE) == 0)
-        out->restoring = true;
-    else if (strcmp(name, OLD_STATE_DIRECTORY) == 0)
-        out->old_state = true;
-    else if (strcmp(name, INCOMING_DIRECTORY) == 0)
-        out->incoming = true;
-    else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, "lost+found") != 0 &&
-             !directory_uses_name(name) && !marker_is_name(name))
+    out->lock |= strcmp(name, "LOCK") == 0;
+    out->log_folder |= strcmp(name, "log") == 0;
+    out->state_folder |= strcmp(name, STATE_DIRECTORY) == 0;
+    out->creating |= strcmp(name, CREATING_DIRECTORY) == 0;
+    out->restoring |= strcmp(name, RESTORING_FILE) == 0;
+    out->old_state |= strcmp(name, OLD_STATE_DIRECTORY) == 0;
+    out->incoming |= strcmp(name, INCOMING_DIRECTORY) == 0;
+    if (directory_uses_name(name))
+        snprintf(out->reserved, sizeof out->reserved, "%s", name);
+    else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && !marker_is_name(name) &&
+             /* The root of an otherwise empty file system has the folder lost+found. */
+             strcmp(name, "lost+found") != 0)
         snprintf(out->other, sizeof out->other, "%s", name);
 }
 
@@ -74,8 +71,10 @@ enum err directory_scan(const char *path, struct directory_scan *out, struct err
                             "cannot read the data directory %.300s: %s", path, strerror(code));
     }
     while ((entry = readdir(dir)) != NULL)
-        classify_entry(out, path, entry->d_name);
+        directory_scan_entry(out, entry->d_name);
     closedir(dir);
+    out->log = files_has_environment(path, "log");
+    out->state = files_has_environment(path, STATE_DIRECTORY);
     out->running = directory_is_locked(path, &out->holder);
     find_incoming(path, out);
     out->disk_free_bytes = disk.free_bytes;
@@ -137,13 +136,10 @@ struct versions {
 static bool note_version(void *arg, struct slice key, struct slice text)
 {
     struct versions *versions = arg;
-    char *copy = NULL;
     if (slice_equal(key, slice_text("format")))
-        copy = versions->format;
+        text_copy(versions->format, sizeof versions->format, text);
     else if (slice_equal(key, slice_text(META_CLUSTER_VERSION)))
-        copy = versions->cluster;
-    if (copy != NULL)
-        snprintf(copy, META_TEXT_MAX, "%.*s", (int)text.size, (const char *)text.data);
+        text_copy(versions->cluster, sizeof versions->cluster, text);
     return true;
 }
 

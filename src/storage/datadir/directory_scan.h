@@ -12,12 +12,16 @@
 struct directory_scan {
     /* Whether each of these exists: the file LOCK, the log's data file, the state's data file. */
     bool lock, log, state;
+    bool log_folder, state_folder; /* Whether the names `log` and `state` exist, even if empty. */
     /* Whether the temporary folders `creating`, `state.old` and `snapshot.incoming` exist. */
     bool creating, old_state, incoming;
     bool restoring; /* True if the marker file of an unfinished restore exists. */
     /* The name of a file in the directory that does not belong to Holdfast, or "" if there is no
      * such file. */
     char other[256];
+    /* One of Holdfast's own file names, such as "log", that was found in the directory.  Empty if
+     * there is none. */
+    char reserved[256];
     bool running; /* True if a process holds the directory's lock. */
     /* The pid of the process that holds the lock, or 0 if that process is in another pid
      * namespace. */
@@ -39,6 +43,8 @@ struct directory_scan {
  * LMDB.  `why` has the details. */
 MUST_CHECK enum err directory_scan(const char *path, struct directory_scan *out,
                                    struct error_text *why);
+/* The step of directory_scan that records one entry's name.  Leaves `log` and `state` unset. */
+void directory_scan_entry(struct directory_scan *out, const char *name);
 
 /* Calls `fn` for each intact row of the `meta` table.  It walks the B-tree without LMDB, so it
  * is safe on a damaged file.  It skips rows with a wrong checksum, and rows that a damaged page
