@@ -116,11 +116,6 @@ static void extend_run(struct backup_run *run, struct moment first, struct momen
     keep_higher(&run->last, last);
 }
 
-static bool is_same_run(struct run_name a, struct run_name b)
-{
-    return a.number == b.number && a.id == b.id;
-}
-
 static void add_segment(struct backup_listing *listing, struct backup_run *run,
                         const struct segment *segment)
 {
@@ -147,7 +142,7 @@ static void list_segment(struct backup_listing *listing, struct backup_run *run,
     if (fd < 0)
         return;
     close(fd);
-    if (is_same_run(segment.run, run->name) && segment.number == number)
+    if (run_name_equal(segment.run, run->name) && segment.number == number)
         add_segment(listing, run, &segment);
 }
 
@@ -190,7 +185,7 @@ static int list_run(struct backup_listing *listing, struct backup_run *run)
         if (parse_file(names.at[i]->d_name, SEGMENT_SUFFIX, &number))
             list_segment(listing, run, number);
     /* The head may have been finished since it was read or copied. */
-    if (listing->head_error == 0 && is_same_run(listing->head.run, run->name) &&
+    if (listing->head_error == 0 && run_name_equal(listing->head.run, run->name) &&
         !has_segment(run, listing->head.number))
         add_segment(listing, run, &listing->head);
     for (size_t i = 0; i < names.n; i++)
@@ -204,7 +199,7 @@ static void add_run(struct backup_listing *listing, struct run_name name)
 {
     for (size_t i = 0; i < listing->n_runs; i++) {
         const struct run_name other = listing->runs[i].name;
-        if (is_same_run(other, name))
+        if (run_name_equal(other, name))
             return;
         if (other.number == name.number || other.id >> 32 != name.id >> 32)
             listing->is_mixed = true;

@@ -24,6 +24,11 @@ struct run_name {
     uint64_t id;
 };
 
+static inline bool run_name_equal(struct run_name a, struct run_name b)
+{
+    return a.number == b.number && a.id == b.id;
+}
+
 /* The header.  It is stored as it is declared, so all its fields must be 64-bit numbers. */
 struct segment {
     struct run_name run;

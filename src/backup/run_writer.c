@@ -14,10 +14,10 @@
 #include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/error_text.h>
-#include <base/os/descriptors.h>
 #include <base/os/random.h>
 #include <base/os/secret_file.h>
 #include <base/slice.h>
+#include <storage/files.h>
 #include <wire/log_record.h>
 
 #include <errno.h>
@@ -27,13 +27,6 @@
 #include <unistd.h>
 
 /* ---- Files */
-
-static int write_at(int fd, struct slice bytes, uint64_t offset)
-{
-    bool is_written = lseek(fd, (off_t)offset, SEEK_SET) >= 0 &&
-                      descriptors_write_all(fd, bytes.data, bytes.size) == bytes.size;
-    return is_written ? 0 : errno;
-}
 
 /* On a network file system, the lock on the folder does not reach other machines, but a lock on a
  * file does.  The locked byte lies beyond the data, because SMB would keep readers from it. */
@@ -53,7 +46,7 @@ static int write_header(struct run_writer *writer, bool must_flush)
 {
     unsigned char bytes[SEGMENT_HEADER_SIZE];
     segment_encode(&writer->head, bytes);
-    int code = write_at(writer->fd, slice_of(bytes, sizeof bytes), 0);
+    int code = files_write(writer->fd, bytes, sizeof bytes, 0);
     if (code == 0 && must_flush && fdatasync(writer->fd) != 0)
         code = errno;
     if (code == 0)
@@ -148,11 +141,6 @@ int run_writer_add_checkpoint(struct run_writer *writer, raft_index index)
 
 /* ---- Runs */
 
-static bool is_head_of(const struct segment *head, const struct backup_run *run)
-{
-    return head->run.number == run->name.number && head->run.id == run->name.id;
-}
-
 static bool is_head_dispensable(const struct backup_listing *listing)
 {
     struct error_text fault;
@@ -160,7 +148,7 @@ static bool is_head_dispensable(const struct backup_listing *listing)
     if (listing->head_error != 0 || !segment_has_entries(head))
         return true;
     const struct backup_run *run = listing->runs;
-    while (!is_head_of(head, run))
+    while (!run_name_equal(head->run, run->name))
         run++;
     return run->last_finished >= head->number &&
            run_reader_entries(listing->folder, run, head->begin.index, head->end.index, NULL, NULL,
@@ -188,7 +176,7 @@ int run_writer_open(struct run_writer *writer, const struct backup_listing *list
                    ? 0
                    : listing->head_error;
     const struct backup_run *run = &listing->runs[listing->n_runs - 1];
-    if (!is_head_of(head, run) || run->last_finished > head->number)
+    if (!run_name_equal(head->run, run->name) || run->last_finished > head->number)
         return 0;
     writer->head = run->segments[run->n_segments - 1];
     writer->committed_size = head->size;
@@ -309,7 +297,7 @@ static int append_part(struct run_writer *writer, struct entry_block *rest, uint
     part.n -= rest->n;
     part.records.size -= rest->records.size;
     struct blob *bytes = entry_block_encode(&part);
-    code = write_at(writer->fd, blob_slice(bytes), head->size);
+    code = files_write(writer->fd, bytes->data, bytes->size, head->size);
     head->size += bytes->size;
     head->end = rest->begin;
     head->reported = rest->latest;

@@ -15,15 +15,6 @@ enum { MILLION = 1000 * 1000 };
 /* The characters that are allowed in the name of a node, and in the name of an SRV record. */
 #define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
 
-/* Parses the decimal digits at the start of *text, and advances *text past them.  Returns false if
- * there is no digit, or the number overflows. */
-static bool take_number(const char **text, uint64_t *number)
-{
-    struct slice digits = slice_of(*text, strspn(*text, "0123456789"));
-    *text += digits.size;
-    return slice_number(digits, number);
-}
-
 /* Returns the number of bytes in `unit`, or 0 if the unit is unknown. */
 static uint64_t size_factor(const char *unit)
 {
@@ -111,23 +102,16 @@ bool value_duration_range(const char *text, uint64_t min_ms, uint64_t max_ms, ui
            duration_within(text, *high_ms, min_ms, max_ms, why);
 }
 
-static bool number_within(const char *text, uint64_t number, uint64_t min, uint64_t max,
-                          struct error_text *why)
-{
-    if (number >= min && number <= max)
-        return true;
-    return reject(why, "\"%.100s\" is out of range: it must be from %llu to %llu", text,
-                  (unsigned long long)min, (unsigned long long)max);
-}
-
 bool value_count(const char *text, uint64_t min, uint64_t max, uint64_t *count,
                  struct error_text *why)
 {
-    const char *at = text;
-    if (!take_number(&at, count) || *at != '\0')
+    if (!slice_number(slice_text(text), count))
         return reject(why, "\"%.100s\" is not a whole number: write one from %llu to %llu%s", text,
                       (unsigned long long)min, (unsigned long long)max, COMMA_NOTE(text));
-    return number_within(text, *count, min, max, why);
+    if (*count >= min && *count <= max)
+        return true;
+    return reject(why, "\"%.100s\" is out of range: it must be from %llu to %llu", text,
+                  (unsigned long long)min, (unsigned long long)max);
 }
 
 /* If *text begins with a decimal fraction such as ".5", advances *text past it, and returns the
@@ -150,8 +134,9 @@ static uint64_t take_millionths(const char **text)
 bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes,
                 struct error_text *why)
 {
-    const char *at = text;
-    bool has_number = take_number(&at, bytes);
+    struct slice digits = slice_of(text, strspn(text, "0123456789"));
+    const char *at = text + digits.size;
+    bool has_number = slice_number(digits, bytes);
     uint64_t millionths = take_millionths(&at);
     uint64_t unit = size_factor(at + strspn(at, " "));
     if (!has_number || unit == 0 || *bytes > UINT64_MAX / unit || (millionths > 0 && unit == 1))

@@ -15,6 +15,8 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#define ALPHANUMERICS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+
 static bool refuse(struct error_text *why, const char *address, const char *what)
 {
     return reject(why, "'%.*s' %s", 270, address, what);
@@ -31,19 +33,6 @@ static bool parse_port(const char *text, bool allows_zero, uint16_t *port)
     return true;
 }
 
-static bool host_is_plain(const char *host, size_t size, bool bracketed)
-{
-    for (size_t i = 0; i < size; i++) {
-        unsigned char c = (unsigned char)host[i];
-        bool letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-        bool other =
-            bracketed ? c == ':' || c == '.' || c == '%' : c == '.' || c == '-' || c == '_';
-        if (!letter && !other)
-            return false;
-    }
-    return size > 0;
-}
-
 bool address_parse(const char *address, bool port_zero, char host[256], uint16_t *port,
                    struct error_text *why)
 {
@@ -56,7 +45,8 @@ bool address_parse(const char *address, bool port_zero, char host[256], uint16_t
         return refuse(why, address, bad_syntax);
     size_t size = (size_t)(end - begin);
     const char *colon = bracketed ? end + 1 : end;
-    if (*colon != ':' || size >= 256 || !host_is_plain(begin, size, bracketed))
+    size_t plain_size = strspn(begin, bracketed ? ALPHANUMERICS ":.%" : ALPHANUMERICS ".-_");
+    if (*colon != ':' || size == 0 || size >= 256 || plain_size != size)
         return refuse(why, address, bad_syntax);
     if (!parse_port(colon + 1, port_zero, port))
         return refuse(why, address,

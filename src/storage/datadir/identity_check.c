@@ -85,11 +85,6 @@ static enum err read_identity(const char *path, struct meta_put rows[ALL_ROWS],
     return err == OK ? format_check(path, LOG_FORMAT, rows[FORMAT].text, "", why) : err;
 }
 
-static void copy_row(char *out, size_t size, const struct meta_put *row)
-{
-    snprintf(out, size, "%.*s", (int)size - 1, row->text);
-}
-
 static bool is_absent(const char *path, const char *name)
 {
     return !files_exist(path, name) && errno == ENOENT;
@@ -124,9 +119,9 @@ enum err data_directory_identity(const char *path, struct identity *out, struct 
         (rows[LINEAGE].text[0] != '\0' && !lineage_parse(rows[LINEAGE].text, &out->lineage)) ||
         !read_recovery(rows, out))
         return storage_fail(why, ERR_CORRUPT, "the identity in %.300s/log is damaged", path);
-    copy_row(out->name, sizeof out->name, &rows[NAME]);
-    copy_row(out->raft_addr, sizeof out->raft_addr, &rows[RAFT_ADDR]);
-    copy_row(out->members, sizeof out->members, &rows[MEMBERS]);
+    text_copy(out->name, sizeof out->name, slice_text(rows[NAME].text));
+    text_copy(out->raft_addr, sizeof out->raft_addr, slice_text(rows[RAFT_ADDR].text));
+    text_copy(out->members, sizeof out->members, slice_text(rows[MEMBERS].text));
     out->lineage.purpose = recovery_purpose_of(rows[PURPOSE].text);
     out->witness = rows[WITNESS].text[0] != '\0';
     return OK;

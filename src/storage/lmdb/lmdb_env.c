@@ -137,16 +137,8 @@ static const char *advice(int code)
                "ReadWritePaths of the unit";
     case ENOTDIR:
         return "; a part of the path is a file, choose another --data-dir";
-    case LMDB_TRUNCATED:
-    case MDB_INVALID:
-    case MDB_CORRUPTED:
-    case MDB_BAD_TXN: /* An earlier call in the same transaction met a damaged page. */
-    case MDB_PAGE_NOTFOUND:
-    case MDB_VERSION_MISMATCH:
-    case MDB_INCOMPATIBLE:
-        return "; " DAMAGE_ADVICE;
     default:
-        return "";
+        return lmdb_err(code) == ERR_CORRUPT ? "; " DAMAGE_ADVICE : "";
     }
 }
 
