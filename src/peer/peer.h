@@ -179,9 +179,6 @@ void transport_start(struct transport *transport, const struct network_events *e
  * status 404.  Set the handler back to NULL only after it has answered all its requests. */
 void transport_set_handler(struct transport *transport,
                            void (*handler)(void *arg, struct http_request *request), void *arg);
-/* Returns the port that the transport listens on.  If port 0 was requested, this is the port that
- * the kernel chose. */
-uint16_t transport_port(const struct transport *transport);
 void transport_stats(const struct transport *transport, struct network_stats *out);
 void transport_free(struct transport *transport);
 

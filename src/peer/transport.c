@@ -198,11 +198,6 @@ struct network *transport_network(struct transport *transport)
     return &transport->network;
 }
 
-uint16_t transport_port(const struct transport *transport)
-{
-    return http_server_port(transport->server);
-}
-
 void transport_start(struct transport *transport, const struct network_events *events)
 {
     ASSERT(!transport->endpoint.started);

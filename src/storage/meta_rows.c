@@ -21,7 +21,7 @@ void meta_put_text(struct meta_put *row, const char *key, const char *text)
     memcpy(row->text, text, strlen(text));
 }
 
-static void put_id(struct meta_put *row, const char *key, uint64_t id)
+void meta_put_id(struct meta_put *row, const char *key, uint64_t id)
 {
     meta_put_text(row, key, "");
     snprintf(row->text, META_TEXT_MAX, "%016" PRIx64, id);
@@ -34,31 +34,19 @@ void meta_incarnation_text(const unsigned char in[INCARNATION_SIZE], char out[IN
 
 void meta_of_cluster(uint64_t cluster, struct meta_put *row)
 {
-    put_id(row, "cluster", cluster);
+    meta_put_id(row, "cluster", cluster);
 }
 
 void meta_of_origin(struct lineage lineage, struct meta_put *row)
 {
-    put_id(row, META_LINEAGE, lineage.origin);
-}
-
-void meta_of_restore(uint64_t checksum, struct meta_put *row)
-{
-    put_id(row, META_RESTORED_FROM, checksum);
-}
-
-void meta_of_recovery(uint64_t old_cluster, raft_index last, struct meta_put rows[RECOVERY_ROWS])
-{
-    put_id(&rows[0], META_RECOVERED_FROM, old_cluster);
-    meta_put_text(&rows[1], META_RECOVERED_AT, "");
-    snprintf(rows[1].text, META_TEXT_MAX, "%" PRIu64, last);
+    meta_put_id(row, META_LINEAGE, lineage.origin);
 }
 
 void meta_of_identity(const struct identity *identity, struct meta_put rows[IDENTITY_ROWS])
 {
     meta_put_text(&rows[0], "format", LOG_FORMAT);
     meta_of_cluster(identity->cluster, &rows[1]);
-    put_id(&rows[2], "node_id", identity->id);
+    meta_put_id(&rows[2], "node_id", identity->id);
     meta_put_text(&rows[3], "name", identity->name);
     meta_put_text(&rows[4], "raft_addr", identity->raft_addr);
     meta_put_text(&rows[5], "members", identity->members);
@@ -75,7 +63,7 @@ void meta_put_number(struct meta_put *row, const char *key, uint64_t number)
 void meta_of_vote(raft_term term, raft_id vote, struct meta_put rows[VOTE_ROWS])
 {
     meta_put_number(&rows[0], "term", term);
-    put_id(&rows[1], "vote", vote);
+    meta_put_id(&rows[1], "vote", vote);
 }
 
 void meta_of_base(raft_index base, raft_term base_term, struct meta_put rows[BASE_ROWS])

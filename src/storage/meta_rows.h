@@ -31,13 +31,13 @@ enum {
     IDENTITY_ROWS = 7,
     VOTE_ROWS = 2,
     BASE_ROWS = 2,
-    RECOVERY_ROWS = 2,
     INCARNATION_TEXT = 2 * INCARNATION_SIZE + 1
 };
 
 /* Fills in *row.  `key` and `text` must fit into it. */
 void meta_put_text(struct meta_put *row, const char *key, const char *text);
 void meta_put_number(struct meta_put *row, const char *key, uint64_t number);
+void meta_put_id(struct meta_put *row, const char *key, uint64_t id);
 
 /* Builds the rows `format`, `cluster`, `node_id`, `name`, `raft_addr`, `members` and `incarnation`,
  * in this order. */
@@ -47,8 +47,6 @@ void meta_of_cluster(uint64_t cluster, struct meta_put *row);
 /* Builds the row `lineage` of the state's `meta` table.  It holds `lineage.origin` as 16
  * hexadecimal digits. */
 void meta_of_origin(struct lineage lineage, struct meta_put *row);
-void meta_of_restore(uint64_t checksum, struct meta_put *row);
-void meta_of_recovery(uint64_t old_cluster, raft_index last, struct meta_put rows[RECOVERY_ROWS]);
 /* Builds the rows `term`, in decimal, and `vote`, as 16 hexadecimal digits.  A `vote` of 0 means
  * that the node has not voted in this term. */
 void meta_of_vote(raft_term term, raft_id vote, struct meta_put rows[VOTE_ROWS]);

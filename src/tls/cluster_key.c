@@ -208,15 +208,11 @@ SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, struct 
     return context;
 }
 
-bool cluster_key_is_in_context(const SSL_CTX *context)
-{
-    pthread_once(&once, make_indexes);
-    return keys_of(context) != NULL;
-}
-
 unsigned cluster_key_count(const SSL_CTX *context)
 {
-    return keys_of(context)->n;
+    pthread_once(&once, make_indexes);
+    const struct cluster_keys *keys = keys_of(context);
+    return keys != NULL ? keys->n : 0;
 }
 
 void cluster_key_choose(SSL *connection, unsigned slot)

@@ -12,9 +12,7 @@
  * the path of a file with one or two such keys.  On failure, returns NULL with the reason in
  * `why`. */
 SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, struct error_text *why);
-/* Returns true if the context authenticates with cluster keys, and false if it uses
- * certificates. */
-bool cluster_key_is_in_context(const SSL_CTX *context);
+/* Returns the number of cluster keys of the context, which is 0 if it uses certificates. */
 unsigned cluster_key_count(const SSL_CTX *context);
 /* Selects which cluster key a client connection offers in its handshake.  `slot` is the index of
  * the key, modulo the number of keys. */

@@ -122,15 +122,15 @@ static SSL_CTX *take_context(struct tls *tls, bool server)
 unsigned tls_key_count(struct tls *tls)
 {
     SSL_CTX *context = take_context(tls, true);
-    unsigned n = cluster_key_is_in_context(context) ? cluster_key_count(context) : 1;
+    unsigned n = cluster_key_count(context);
     SSL_CTX_free(context);
-    return n;
+    return n > 0 ? n : 1;
 }
 
 bool tls_own_matches_host(struct tls *tls, const char *host)
 {
     SSL_CTX *context = take_context(tls, true);
-    bool good = cluster_key_is_in_context(context) ||
+    bool good = cluster_key_count(context) > 0 ||
                 certificates_match_host(SSL_CTX_get0_certificate(context), host);
     SSL_CTX_free(context);
     return good;
@@ -269,7 +269,7 @@ bool tls_explain_error(struct bufferevent *bev, unsigned long error, char *out, 
         reason = "the other side does not use TLS";
     /* If two nodes' cluster keys differ, OpenSSL falls back to certificates and reports a
      * certificate error.  Report the real cause instead. */
-    if (reason != NULL && !plain_http && cluster_key_is_in_context(SSL_get_SSL_CTX(ssl)))
+    if (reason != NULL && !plain_http && cluster_key_count(SSL_get_SSL_CTX(ssl)) > 0)
         reason = "the other side does not have the same cluster key";
     if (reason != NULL)
         snprintf(out, size, "%s", reason);

@@ -3,6 +3,7 @@
 #include "peer_fixture.h"
 
 #include <base/error_text.h>
+#include <peer/transport.h>
 
 struct event_base *base;
 struct node nodes[NODES];
@@ -123,7 +124,7 @@ void node_open(struct node *node, uint16_t port)
                                 node->advertised != NULL ? node->advertised : address,
                                 &node->transport, &message) == OK,
                   "%s", message.text);
-    node->port = transport_port(node->transport);
+    node->port = http_server_port(node->transport->server);
     if (node->timer == NULL)
         node->timer = event_new(base, -1, 0, on_timer, node);
 }

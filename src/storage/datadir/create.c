@@ -71,7 +71,7 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
         put_rows(txn, meta, rows, 1);
     }
     if (creation->adopt != NULL) {
-        meta_of_restore(creation->info.checksum, &rows[0]);
+        meta_put_id(&rows[0], META_RESTORED_FROM, creation->info.checksum);
         put_rows(txn, meta, rows, 1);
     }
     if (creation->extend_log != NULL)

@@ -482,7 +482,7 @@ static void extend_log(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi
     struct plan *plan = arg;
     const struct recovery *found = plan->found;
     raft_term term = found->last_term + 1;
-    struct meta_put rows[VOTE_ROWS + RECOVERY_ROWS];
+    struct meta_put rows[VOTE_ROWS + 2];
     plan->txn = txn;
     plan->entries = entries;
     if (found->last > found->applied &&
@@ -491,8 +491,9 @@ static void extend_log(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi
     append_new(plan, term, RAFT_MEMBERS, encode_configuration(plan));
     append_new(plan, term, RAFT_DATA, encode_jump(plan->request->min_revision));
     meta_of_vote(term, plan->identity.id, rows);
-    meta_of_recovery(old_cluster(&found->identity), next_index(plan) - 1, &rows[VOTE_ROWS]);
-    for (unsigned i = 0; i < VOTE_ROWS + RECOVERY_ROWS; i++)
+    meta_put_id(&rows[VOTE_ROWS], META_RECOVERED_FROM, old_cluster(&found->identity));
+    meta_put_number(&rows[VOTE_ROWS + 1], META_RECOVERED_AT, next_index(plan) - 1);
+    for (unsigned i = 0; i < sizeof rows / sizeof *rows; i++)
         lmdb_txn_put_meta(txn, meta, &rows[i]);
 }
 

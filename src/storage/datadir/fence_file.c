@@ -14,10 +14,10 @@
 static const char OVERRULED[] = "resumed";
 
 /* A crash or a full disk can leave the file empty, which still counts as a fence. */
-static enum err write_line(const char *path, const char *text, struct error_text *why)
+enum err fence_file_write(const char *path, const char *raft_addr, struct error_text *why)
 {
     char line[ADDRESS_MAX + 2];
-    snprintf(line, sizeof line, "%.*s\n", ADDRESS_MAX, text);
+    snprintf(line, sizeof line, "%.*s\n", ADDRESS_MAX, raft_addr);
     int fd = files_open(path, FENCE_FILE, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_NONBLOCK);
     int code = fd < 0 ? errno : files_write(fd, line, strlen(line), 0);
     if (fd >= 0)
@@ -27,14 +27,9 @@ static enum err write_line(const char *path, const char *text, struct error_text
     return code == 0 ? OK : storage_fail_code(why, code, "write the file " FENCE_FILE " in", path);
 }
 
-enum err fence_file_write(const char *path, const char *raft_addr, struct error_text *why)
-{
-    return write_line(path, raft_addr, why);
-}
-
 enum err fence_file_overrule(const char *path, struct error_text *why)
 {
-    return write_line(path, OVERRULED, why);
+    return fence_file_write(path, OVERRULED, why);
 }
 
 enum err fence_file_remove(const char *path, struct error_text *why)
