@@ -29,7 +29,6 @@
 #include <storage/storage.h>
 #include <wire/node_identity.h>
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -88,21 +87,6 @@ static int make_path(const char *path)
 
 /* ---- Checking the contents */
 
-static int list_contents(const char *path, struct directory_scan *out)
-{
-    memset(out, 0, sizeof *out);
-    DIR *dir = opendir(path);
-    if (dir == NULL)
-        return errno;
-    struct dirent *entry;
-    errno = 0;
-    while ((entry = readdir(dir)) != NULL)
-        directory_scan_entry(out, entry->d_name);
-    int code = errno;
-    closedir(dir);
-    return code;
-}
-
 /* Returns OK if the directory holds a node, or if a node can be created in it. */
 static enum err check_contents(const char *path, const struct directory_scan *found,
                                struct error_text *why)
@@ -132,7 +116,7 @@ static enum err read_contents(const char *path, struct directory_scan *found,
     enum err err = lmdb_version_check_directory(path, why);
     if (err != OK)
         return err;
-    int code = list_contents(path, found);
+    int code = directory_list(path, found);
     return code == 0 ? check_contents(path, found, why)
                      : storage_fail_code(why, code, "read", path);
 }

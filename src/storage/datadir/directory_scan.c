@@ -29,7 +29,7 @@
 #include <string.h>
 #include <unistd.h>
 
-void directory_scan_entry(struct directory_scan *out, const char *name)
+static void note_entry(struct directory_scan *out, const char *name)
 {
     out->lock |= strcmp(name, "LOCK") == 0;
     out->log_folder |= strcmp(name, "log") == 0;
@@ -46,6 +46,21 @@ void directory_scan_entry(struct directory_scan *out, const char *name)
         snprintf(out->other, sizeof out->other, "%s", name);
 }
 
+int directory_list(const char *path, struct directory_scan *out)
+{
+    memset(out, 0, sizeof *out);
+    DIR *dir = opendir(path);
+    if (dir == NULL)
+        return errno;
+    struct dirent *entry;
+    errno = 0;
+    while ((entry = readdir(dir)) != NULL)
+        note_entry(out, entry->d_name);
+    int code = errno;
+    closedir(dir);
+    return code;
+}
+
 static void find_incoming(const char *path, struct directory_scan *out)
 {
     struct snapshot_progress progress;
@@ -59,20 +74,14 @@ static void find_incoming(const char *path, struct directory_scan *out)
 enum err directory_scan(const char *path, struct directory_scan *out, struct error_text *why)
 {
     struct disk_size disk = disk_size_at(path);
-    struct dirent *entry;
     memset(out, 0, sizeof *out);
     enum err err = lmdb_version_check_directory(path, why);
     if (err != OK)
         return err;
-    DIR *dir = opendir(path);
-    if (dir == NULL) {
-        int code = errno;
+    int code = directory_list(path, out);
+    if (code != 0)
         return storage_fail(why, code == ENOENT ? ERR_NOT_FOUND : ERR_IO,
                             "cannot read the data directory %.300s: %s", path, strerror(code));
-    }
-    while ((entry = readdir(dir)) != NULL)
-        directory_scan_entry(out, entry->d_name);
-    closedir(dir);
     out->log = files_has_environment(path, "log");
     out->state = files_has_environment(path, STATE_DIRECTORY);
     out->running = directory_is_locked(path, &out->holder);

@@ -43,8 +43,8 @@ struct directory_scan {
  * LMDB.  `why` has the details. */
 MUST_CHECK enum err directory_scan(const char *path, struct directory_scan *out,
                                    struct error_text *why);
-/* The step of directory_scan that records one entry's name.  Leaves `log` and `state` unset. */
-void directory_scan_entry(struct directory_scan *out, const char *name);
+/* Fills in only what the names in the directory say.  Returns 0 or an errno value. */
+int directory_list(const char *path, struct directory_scan *out);
 
 /* Calls `fn` for each intact row of the `meta` table.  It walks the B-tree without LMDB, so it
  * is safe on a damaged file.  It skips rows with a wrong checksum, and rows that a damaged page
