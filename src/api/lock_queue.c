@@ -12,7 +12,6 @@
 #include <node/op.h>
 #include <wire/command/command_program.h>
 #include <wire/command/command_result.h>
-#include <wire/kv.h>
 
 #include <stdlib.h>
 #include <string.h>
@@ -137,6 +136,25 @@ static struct call *new_cleanup(struct worker *worker)
     return cleanup;
 }
 
+/* Returns a cleanup whose context is a copy of the call's waiter, which does not wait. */
+static struct call *new_cleanup_of_waiter(struct call *call)
+{
+    const struct lock_waiter *waiter = call->ctx;
+    const struct lock_turn *turn = &waiter->turn;
+    struct call *cleanup = new_cleanup(call->worker);
+    struct lock_waiter *copy =
+        lock_queue_new_waiter(cleanup, sizeof *copy, waiter->name, turn->limit);
+    copy->written_revision = waiter->written_revision;
+    copy->turn.key = lock_queue_key(copy, turn->lease);
+    copy->turn.lease = turn->lease;
+    copy->turn.position = turn->position;
+    copy->turn.no_wait = true;
+    copy->turn.may_hold_by_old_rule = turn->may_hold_by_old_rule;
+    copy->turn.n_blockers = turn->n_blockers;
+    memcpy(copy->turn.blockers, turn->blockers, turn->n_blockers * sizeof *turn->blockers);
+    return cleanup;
+}
+
 static void submit_cleanup(struct call *cleanup, struct blob *command,
                            void (*finish)(struct call *))
 {
@@ -157,7 +175,7 @@ void lock_queue_clean_up(struct call *call, struct blob *command)
     submit_cleanup(new_cleanup(call->worker), command, call_end);
 }
 
-/* The context is a watch_cursor whose `lower` is the key.  The put can commit after an outage of
+/* The context is a waiter with the key.  The put can commit after an outage of
  * any length, so the delete is repeated whenever it has used up its time. */
 static void delete_if_written_once(struct call *cleanup)
 {
@@ -167,7 +185,7 @@ static void delete_if_written_once(struct call *cleanup)
         call_end(cleanup);
         return;
     }
-    struct slice key = ((const struct watch_cursor *)cleanup->ctx)->lower;
+    struct slice key = ((const struct lock_waiter *)cleanup->ctx)->turn.key;
     const struct kv_op ops[] = { guard(key, ASPECT_VERSION, RELATION_EQ, 1),
                                  { KV_DELETE, .key = key } };
     cleanup->op.cancelled = false;
@@ -178,16 +196,9 @@ static void delete_if_written_once(struct call *cleanup)
  * order, and the put is not sent again once it has failed. */
 void lock_queue_abandon_unconfirmed(struct call *call)
 {
-    struct slice key = ((const struct lock_waiter *)call->ctx)->turn.key;
-    struct call *cleanup = new_cleanup(call->worker);
-    struct watch_cursor *pause = cleanup->ctx = memory_new(sizeof *pause + key.size + 1);
-    slice_copy(pause + 1, key);
-    /* This watch sees no change, and so ends at its timeout, or when the node stops. */
-    *pause = (struct watch_cursor){ .lower = slice_of(pause + 1, key.size),
-                                    .upper = slice_of(pause + 1, key.size + 1),
-                                    .next = kv_view_at(INT64_MAX) };
+    struct call *cleanup = new_cleanup_of_waiter(call);
     cleanup->parameters.timeout_ms = LOCK_RETRY_GRACE_MS;
-    call_prepare(cleanup, OP_WATCH)->watch.cursor = pause;
+    call_prepare(cleanup, OP_BARRIER)->barrier.is_pause = true;
     if (is_ending(call))
         delete_if_written_once(cleanup);
     else
@@ -254,23 +265,6 @@ static void find_blockers(struct call *cleanup, uint64_t revision)
         call_await_revision(cleanup, revision, ask_for_blockers);
 }
 
-static void dequeue_in_background(struct worker *worker, const struct lock_waiter *waiter)
-{
-    const struct lock_turn *turn = &waiter->turn;
-    struct call *cleanup = new_cleanup(worker);
-    struct lock_waiter *copy =
-        lock_queue_new_waiter(cleanup, sizeof *copy, waiter->name, turn->limit);
-    copy->written_revision = waiter->written_revision;
-    copy->turn.key = lock_queue_key(copy, turn->lease);
-    copy->turn.lease = turn->lease;
-    copy->turn.position = turn->position;
-    copy->turn.no_wait = true;
-    copy->turn.may_hold_by_old_rule = turn->may_hold_by_old_rule;
-    copy->turn.n_blockers = turn->n_blockers;
-    memcpy(copy->turn.blockers, turn->blockers, turn->n_blockers * sizeof *turn->blockers);
-    find_blockers(cleanup, waiter->written_revision);
-}
-
 void lock_queue_abandon(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
@@ -286,7 +280,7 @@ void lock_queue_abandon(struct call *call)
     else if (turn->counts_all_keys)
         lock_queue_clean_up(call, encode_if_any_older_key(waiter, dequeue));
     else
-        dequeue_in_background(call->worker, waiter);
+        find_blockers(new_cleanup_of_waiter(call), waiter->written_revision);
 }
 
 static void on_left(struct call *call)
@@ -296,7 +290,7 @@ static void on_left(struct call *call)
     if (is_rewritten) {
         call->op.err = OK;
         waiter->written_revision = call->op.write.result->failed_revision;
-        dequeue_in_background(call->worker, waiter);
+        find_blockers(new_cleanup_of_waiter(call), waiter->written_revision);
     }
     if (!is_rewritten && (call->op.err != OK || call->op.write.result->otherwise))
         wait_after_write(call);
@@ -450,7 +444,7 @@ static void on_entered(struct call *call)
         waiter->done(call, LOCK_REMOVED);
     else if (call->op.err == OK && waiter->is_retry &&
              waiter->written_revision == waiter->turn.position)
-        lock_queue_enter(call, waiter->value);
+        lock_queue_enter(call);
     else
         wait_after_write(call);
 }
@@ -463,13 +457,12 @@ void lock_queue_resume(struct call *call, uint64_t position)
     wait_for_turn(call);
 }
 
-void lock_queue_enter(struct call *call, struct slice value)
+void lock_queue_enter(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
     uint64_t lease = waiter->turn.lease;
-    waiter->value = value;
     struct slice key = waiter->turn.key = lock_queue_key(waiter, lease);
-    struct kv_op put = { KV_SET, .key = key, .lease = lease, .value = value };
+    struct kv_op put = { KV_SET, .key = key, .lease = lease, .value = waiter->value };
     if (waiter->has_new_lease)
         put.condition = CONDITION_REVISION;
     /* etcd's client has chosen the lease, so the key's name may be in use for other data.  The

@@ -2,8 +2,7 @@
  *
  * A client that wants the lock `jobs` is called a waiter.  It writes the key jobs/LEASE, where
  * LEASE is the id of its lease (lock_key.h).  These keys are the entries of a queue, ordered by
- * create revision.  An entry holds the lock if fewer entries are ahead of it than the smallest
- * limit among those entries and itself:
+ * create revision.  Their limits decide which of them hold the lock (struct lock_tally):
  *
  *   key      create revision   limit
  *   jobs/c   7                 3       holds the lock
@@ -47,6 +46,7 @@ struct lock_waiter {
 
     /* ---- Fields that the handler sets before it enters the queue */
     void (*done)(struct call *call, enum lock_wait_result result);
+    struct slice value; /* The value of its key, which must last as long as the call. */
     /* The lease's time to live.  0 for etcd's clients, which renew their leases themselves, and
      * wait without a deadline. */
     uint64_t ttl_ms;
@@ -57,13 +57,11 @@ struct lock_waiter {
     /* True if nobody has seen the lease's id yet.  Entering then fails if the key exists. */
     bool has_new_lease;
     /* True if the lease is that of an earlier attempt.  A waiter that creates the key then writes
-     * it a second time, which protects it from lock_queue_abandon_unconfirmed.  So the value must
-     * last as long as the call. */
+     * it a second time, which protects it from lock_queue_abandon_unconfirmed. */
     bool is_retry;
 
     /* ---- Fields that only lock_queue.c uses */
     char *suffix;
-    struct slice value;
     uint32_t op_timeout_ms;    /* The timeout for each read or write that the waiter submits. */
     uint64_t written_revision; /* The revision at which this call wrote the key. */
     uint64_t renewed_ms;       /* The lease lives for at least `ttl_ms` from this time. */
@@ -78,9 +76,9 @@ void *lock_queue_new_waiter(struct call *call, size_t size, struct slice name, u
 /* Returns the key of the entry that has `lease`.  The result shares its buffer with the waiter's
  * own key, so this call overwrites that key. */
 struct slice lock_queue_key(struct lock_waiter *waiter, uint64_t lease);
-/* Adds the waiter (call->ctx) to the lock's queue, by writing its key with `value`.  Then waits for
- * the lock.  Calls waiter->done exactly once, however the wait ends. */
-void lock_queue_enter(struct call *call, struct slice value);
+/* Adds the waiter (call->ctx) to the lock's queue, by writing its key.  Then waits for the lock.
+ * Calls waiter->done exactly once, however the wait ends. */
+void lock_queue_enter(struct call *call);
 /* Like lock_queue_enter, if this node has read the waiter's key, with the create revision
  * `position`. */
 void lock_queue_resume(struct call *call, uint64_t position);

@@ -4,7 +4,6 @@
 #include <node/health/leadership.h>
 #include <node/node.h>
 #include <node/op_dispatch.h>
-#include <node/requests/waiting/waiters.h>
 #include <node/requests/writes/writes.h>
 #include <node/snapshot/snapshot_send.h>
 #include <raft/raft.h>
@@ -29,7 +28,7 @@ bool node_stopped(const struct node *node)
     bool awaits_handover = node->role == RAFT_LEADER && leadership_has_successor(node);
     bool is_flushed = statemachine_applied(node->sm) == statemachine_durable_index(node->sm) &&
                       !statemachine_needs_flush_now(node->sm);
-    return !awaits_handover && !op_dispatch_has_requests(node) && waiters_count(node) == 0 &&
+    return !awaits_handover && !op_dispatch_has_requests(node) && node->n_waiters == 0 &&
            is_flushed;
 }
 

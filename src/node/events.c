@@ -22,9 +22,8 @@
 #include <node/node.h>
 #include <node/replication/cluster_clock.h>
 #include <node/replication/outbox.h>
+#include <node/requests/parking.h>
 #include <node/requests/reads/reads.h>
-#include <node/requests/waiting/waiters.h>
-#include <node/requests/watches/watches.h>
 #include <node/requests/writes/writes.h>
 #include <node/shared/configs.h>
 #include <node/snapshot/defragmenter.h>
@@ -52,7 +51,7 @@ void events_end_refused_requests(struct node *node)
         return;
     reads_refuse_all(node, refusal);
     writes_refuse_all(node, refusal);
-    watches_refuse_all(node, refusal);
+    parking_refuse_all(node, refusal);
 }
 
 static void note_removed(struct node *node, enum removal cause)
@@ -121,8 +120,6 @@ void events_on_installed(void *arg)
     compact_start(node, raft_first_index(node->raft) - 1);
     writes_on_snapshot(node);
     reads_applied(node);
-    watches_on_snapshot(node);
-    waiters_on_snapshot(node);
     node_wake(node);
 }
 

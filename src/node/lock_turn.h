@@ -1,9 +1,8 @@
 /* lock_turn.h - asks the node to wait until it is a client's turn to hold a lock.
  *
- * The request is an OP_WATCH whose `turn` points to a struct lock_turn.  It needs read access to
- * the lock's prefix, and ends like any watch: with OK at its deadline or when it is cancelled, and
- * with an error if the node or the permission fails.  It returns no changes, and also ends once the
- * client's entry holds the lock or is gone.
+ * The request's `turn` points to a struct lock_turn.  It needs read access to the lock's prefix.
+ * It ends with OK once the client's entry holds the lock or is gone, at its deadline, or when it is
+ * cancelled.  It ends with an error if the node or the permission fails.
  *
  * The answer is at least as recent as this node's state at the submission.  That state must have
  * the write of the client's entry, and so has all older entries.  Those only ever leave, so an
@@ -65,9 +64,7 @@ struct lock_turn {
     enum err err; /* The request's error, if the node has failed to keep the queue in view. */
 
     /* ---- These fields are private to the node. */
-    struct op *op;
-    void (*done)(struct op *op);
-    struct watch_cursor cursor;
+    struct parked parked;
     struct lock_view *view;
     struct lock_entry *entry; /* NULL until the view has reached `revision`. */
     uint64_t revision;
@@ -86,6 +83,20 @@ static inline uint32_t lock_turn_limit(struct slice name, uint64_t lease, uint16
     if (recorded != 0)
         return recorded;
     return cluster_version >= VERSION_OF_RECORDED_LIMITS ? 1 : asked;
+}
+
+/* The rule for who holds a lock: entries may hold it together if they are no more than the smallest
+ * of their limits.  So an entry holds the lock if a tally admits it and all entries ahead of it, in
+ * any order.  A zeroed tally is empty. */
+struct lock_tally {
+    uint32_t n, limit;
+};
+
+static inline bool lock_tally_admit(struct lock_tally *tally, uint32_t limit)
+{
+    if (tally->n == 0 || limit < tally->limit)
+        tally->limit = limit;
+    return ++tally->n <= tally->limit;
 }
 
 #endif

@@ -15,6 +15,7 @@
 #include <node/op_dispatch.h>
 #include <node/replication/cluster_clock.h>
 #include <node/replication/raft_core.h>
+#include <node/requests/parking.h>
 #include <node/shared/configs.h>
 #include <node/shared/node_private.h>
 #include <node/shared/peers.h>
@@ -143,6 +144,7 @@ static void free_memory(struct node *node)
     free(node->log_writer);
     free(node->open_keepalives);
     free(node->outbox);
+    free(node->parking);
     free(node->probation);
     free(node->reports);
     free(node->promise);
@@ -213,6 +215,7 @@ void node_free(struct node *node)
         return;
     node->modes.stopping = true;
     op_dispatch_expire(node, EXPIRE_ALL);
+    parking_refuse_all(node, ERR_SHUTTING_DOWN);
     tasks_fini(node);
     free_memory(node);
 }

@@ -45,6 +45,7 @@
 #include <wire/snapshot_info.h>
 
 #include <bsd/sys/queue.h>
+#include <bsd/sys/tree.h>
 #include <stdatomic.h>
 
 /* The types of requests.  Most types have their own member of the union in `struct op`, which holds
@@ -59,7 +60,7 @@ enum op_type {
 
     /* The following types are reads. Each waits until this node's state is as recent as the
      * request's `read` field demands. */
-    OP_BARRIER, /* Only waits for a recent state, and reads nothing. */
+    OP_BARRIER, /* Only waits, normally for a recent state.  Uses `op->barrier`. */
     OP_GET,     /* Reads one key.  Uses the member `get` of struct op. */
     /* Reads a page of keys, or counts the keys.  Its parameters and result are in `op->list`. */
     OP_LIST,
@@ -96,6 +97,29 @@ enum op_type {
     /* Replaces this node's files by copies without free pages.  This request uses the member
      * `defrag` of struct op. */
     OP_DEFRAG,
+};
+
+struct node;
+
+/* The node's record of a request that waits (requests/parking.h). */
+struct parked {
+    struct op *op;
+    /* Ends the wait.  `err` is OK after the deadline or a cancellation.  Unless `is_final` is set,
+     * the owner may leave the request parked, and the next scan wakes it again. */
+    void (*wake)(struct node *node, struct op *op, enum err err, bool is_final);
+    /* If not NULL, each scan calls this, and the owner checks a token's permissions there. */
+    void (*on_scan)(struct node *node, struct op *op);
+    /* If not 0, an exact deadline in place of op->deadline_ms.  The owner takes the request from
+     * parking_earliest, when it has the capacity to end the wait. */
+    uint64_t until_ms;
+    bool needs_leader;    /* Wake with ERR_NO_LEADER if this node seems to be cut off. */
+    bool counts_as_watch; /* In WATCHES_MAX and in the statistics. */
+
+    /* parking.c sets the remaining fields, which must be zero at first. */
+    uint64_t sequence; /* Numbers the requests in the order in which they were first parked. */
+    uint64_t auth_epoch;
+    TAILQ_ENTRY(parked) link;
+    RB_ENTRY(parked) by_time;
 };
 
 /* ---- writes */
@@ -344,6 +368,12 @@ struct read_point {
     uint32_t page_waits; /* How many times the OP_GET has waited for disk pages. */
 };
 
+struct barrier_op {
+    /* If true, the request waits for its deadline instead of a state, and then ends with OK. */
+    bool is_pause;
+    struct parked parked;
+};
+
 struct get_op {
     /* The key to read.  This is the only input; the node sets the other fields. */
     struct slice key;
@@ -489,15 +519,11 @@ struct watch_cursor {
 };
 
 struct watch_op {
-    /* The submitter sets `cursor`, `connection` and `is_internal`. */
+    /* The submitter sets `cursor` and `connection`, or `turn`. */
     struct watch_cursor *cursor;
     /* A small number that identifies the client's connection, or 0.  The node tries to complete the
      * watches of one connection together, so that their events can be sent with one write. */
     uint32_t connection;
-    /* True for a watch that the node opens itself, to wake writes that wait for a condition
-     * (?wait=).  Such a watch does not count against WATCHES_MAX, because the waiting writes
-     * already do. */
-    bool is_internal;
     /* If not NULL, the request waits for a lock (lock_turn.h), and needs no `cursor`. */
     struct lock_turn *turn;
 
@@ -518,7 +544,7 @@ struct watch_op {
     struct topic *topic;
     /* True until the node has made its first search for changes that match this request. */
     bool is_new;
-    TAILQ_ENTRY(op) link;
+    struct parked parked;
 };
 
 /* ---- the cluster */
@@ -641,7 +667,7 @@ struct op {
      * redirect its client to the leader. */
     bool at_leader;
     /* Any thread may set this flag at any time to cancel the request:
-     *   - A watch ends as if its deadline had passed.
+     *   - A watch, a wait for a lock and a pause end as if their deadline had passed.
      *   - A write that may already have been applied ignores the flag.
      *   - Other writes, and reads, soon fail.  Cancellation has no error code of its own, so they
      *     report ERR_OVERLOADED or ERR_NO_LEADER. */
@@ -693,6 +719,7 @@ struct op {
             struct write_op write;
             struct keepalive_op keepalive;
         };
+        struct barrier_op barrier;
         struct get_op get;
         struct list_op list;
         struct history_op history;
@@ -789,6 +816,12 @@ static inline bool op_is_write(const struct op *op)
 static inline bool op_waits_for_condition(const struct op *op)
 {
     return op->type == OP_WRITE && op->write.wait_until_ms != 0;
+}
+
+/* Returns true for a keepalive that waits for a majority to confirm the leader. */
+static inline bool op_is_confirming_keepalive(const struct op *op)
+{
+    return op_is_write(op) && op->write.confirming_term != 0;
 }
 
 static inline bool op_is_read(const struct op *op)

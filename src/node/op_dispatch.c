@@ -11,6 +11,7 @@
 #include <node/requests/access.h>
 #include <node/requests/leases/leases.h>
 #include <node/requests/locks/lock_views.h>
+#include <node/requests/parking.h>
 #include <node/requests/reads/reads.h>
 #include <node/requests/waiting/waiters.h>
 #include <node/requests/watches/watches.h>
@@ -46,6 +47,11 @@ static void dispatch(struct node *node, struct op *op)
             writes_submit(node, op);
         break;
     case OP_BARRIER:
+        if (op->barrier.is_pause)
+            parking_submit_pause(node, op);
+        else
+            reads_submit(node, op);
+        break;
     case OP_GET:
     case OP_LIST:
     case OP_HISTORY:
@@ -64,7 +70,7 @@ static void dispatch(struct node *node, struct op *op)
             watches_submit(node, op);
         break;
     case OP_SCAN_WATCHES:
-        watches_scan_soon(node);
+        parking_scan_soon(node);
         status_complete(node, op);
         break;
     case OP_STATUS:
@@ -96,9 +102,9 @@ static void dispatch(struct node *node, struct op *op)
  * be checked against the latest state. */
 void op_dispatch_on_barrier_passed(struct node *node, struct op *op)
 {
-    if (leases_confirmed(node, op))
-        return;
-    if (access_admit(node, op))
+    if (op_is_confirming_keepalive(op))
+        leases_confirmed(node, op);
+    else if (access_admit(node, op))
         dispatch(node, op);
     else
         status_complete(node, op);

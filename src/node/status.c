@@ -25,8 +25,6 @@
 #include <node/replication/cluster_clock.h>
 #include <node/requests/access.h>
 #include <node/requests/leases/leases.h>
-#include <node/requests/waiting/waiters.h>
-#include <node/requests/watches/watches.h>
 #include <node/requests/writes/history_retention.h>
 #include <node/shared/configs.h>
 #include <node/shared/modes.h>
@@ -196,8 +194,8 @@ void node_stats(struct node *node, struct node_stats *out)
     out->proposals_waiting = node->n_writes;
     out->proposals_waiting_bytes = node->writes_bytes;
     out->pending_bytes = statemachine_unsaved_bytes(node->sm);
-    out->watches = watches_count(node);
-    out->waiters = waiters_count(node);
+    out->watches = node->n_watches;
+    out->waiters = node->n_waiters;
     out->leases = statemachine_count_leases(node->sm, &out->leased_keys);
     out->history_revisions =
         statemachine_revision(node->sm) - statemachine_oldest(node->sm).revision;

@@ -30,6 +30,7 @@
 #include <node/replication/raft_core.h>
 #include <node/requests/leases/leases.h>
 #include <node/requests/locks/lock_views.h>
+#include <node/requests/parking.h>
 #include <node/requests/reads/reads.h>
 #include <node/requests/waiting/waiters.h>
 #include <node/requests/watches/watches.h>
@@ -57,7 +58,6 @@ enum { TICK_MS = 20 };
 
 static void tick(struct node *node)
 {
-    watches_scan(node, node->now_ms);
     if (node->now_ms < node->timers.tick_ms)
         return;
     node->timers.tick_ms = node->now_ms + TICK_MS;
@@ -159,17 +159,17 @@ static const struct node_task TASKS[] = {
     /* Apply committed entries, and then notify the watchers.  Clients are waiting for both tasks,
      * so each may use half of the processor time that is left in this iteration. */
     { .start = apply_start, .run = apply, .budget_divisor = 2 },
-    { .start = watches_start,
-      .run = watches_run,
-      .deadline = watches_deadline,
-      .fini = watches_fini,
-      .budget_divisor = 2 },
+    { .start = watches_start, .run = watches_run, .fini = watches_fini, .budget_divisor = 2 },
+    { .start = parking_start,
+      .run = parking_run,
+      .deadline = parking_deadline,
+      .budget_divisor = 8 },
     /* `tick` fails the requests that have timed out.  It runs after entries are applied, because
      * applying may still complete those requests. */
     { .run = tick, .deadline = tick_deadline, .runs_on_witness = true },
     /* waiters_run continues the writes that wait for a condition.  Each such write waits on an
-     * internal watch, which watches_run or `tick` can end.  So waiters_run comes after both, and
-     * sees an ended watch in the same iteration. */
+     * internal watch, which watches_run or parking_run can end.  So waiters_run comes after both,
+     * and sees an ended watch in the same iteration. */
     { .start = waiters_start,
       .run = waiters_run,
       .deadline = waiters_deadline,

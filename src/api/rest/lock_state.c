@@ -6,7 +6,6 @@
 #include <api/respond.h>
 #include <api/rest/handlers.h>
 #include <api/rest/lock_name.h>
-#include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/encoding/json.h>
 #include <base/encoding/lock_key.h>
@@ -44,12 +43,10 @@ static uint32_t limit_of(struct call *call, uint64_t lease)
 
 static size_t count_holders(struct call *call, const struct lock_state *state)
 {
+    struct lock_tally tally = {};
     size_t n = 0;
-    for (uint64_t limit = LOCK_HOLDERS_MAX; n < state->n_oldest; n++) {
-        limit = min_u64(limit, limit_of(call, state->oldest[n].lease));
-        if (n >= limit)
-            break;
-    }
+    while (n < state->n_oldest && lock_tally_admit(&tally, limit_of(call, state->oldest[n].lease)))
+        n++;
     return n;
 }
 

@@ -51,7 +51,6 @@ enum { LOCK_TTL_MS = 15 * 1000 };
 
 struct lock_request {
     struct lock_waiter waiter;
-    struct slice value;
     /* True until a request without ?wait= and without an Idempotency-Key has found the lock free.
      * So a loop of refused tries writes nothing to the log. */
     bool is_only_looking;
@@ -237,13 +236,13 @@ static void enter_with_new_lease(struct call *call)
     struct call *grant = call_new_companion(call, encode_new_lease(lock, 0), true);
     grant->op.write.precedes_read = true;
     call_submit_op(grant, call_end);
-    lock_queue_enter(call, lock->value);
+    lock_queue_enter(call);
 }
 
 static void enter_with_granted_lease(struct call *call)
 {
     if (call->op.err == OK)
-        lock_queue_enter(call, ((struct lock_request *)call->ctx)->value);
+        lock_queue_enter(call);
     else
         fail(call);
 }
@@ -395,7 +394,7 @@ void lock_take(struct call *call)
     } else {
         call->ctx_data = memory_new(value.size + 1);
         slice_copy(call->ctx_data, value);
-        lock->value = slice_of(call->ctx_data, value.size);
+        lock->waiter.value = slice_of(call->ctx_data, value.size);
         lock->waiter.ttl_ms = ttl_ms;
         lock->waiter.deadline_ms = call_now_ms(call) + parameters->wait_ms;
         if (parameters->poll_ms != 0)

@@ -182,7 +182,9 @@ struct node {
     /* ---- pending client requests */
 
     uint64_t n_writes, writes_bytes, n_reads;
-    struct op_list infos;   /* Requests for the leader's description of the cluster (OP_INFO). */
+    uint32_t n_watches;   /* The parked requests that have `counts_as_watch`. */
+    uint32_t n_waiters;   /* The writes with ?wait=, without those that followers have forwarded. */
+    struct op_list infos; /* Requests for the leader's description of the cluster (OP_INFO). */
     struct op_list changes; /* Requests to change the members or the leader (OP_CHANGE). */
     uint32_t n_changes;
     bool awaits_client_check; /* No write or change may be sent or proposed (client_check.h). */
@@ -240,6 +242,7 @@ struct node {
     struct writes *writes;
     struct open_keepalives *open_keepalives;
     struct reads *reads;
+    struct parking *parking;
     struct watches *watches;
     struct waiters *waiters;
     struct lock_views *lock_views;

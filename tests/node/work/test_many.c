@@ -9,7 +9,7 @@
 
 #include <base/limits.h>
 #include <base/log.h>
-#include <node/requests/watches/watches.h>
+#include <node/requests/parking.h>
 #include <node/shared/node_private.h>
 #include <statemachine/statemachine_reads.h>
 #include <wire/command/command_auth.h>
@@ -418,7 +418,7 @@ static void delete_tokens(void)
 static void delete_tokens_that_watch(void)
 {
     /* Begin just after a periodic scan, so that FEW and MANY pay for equally many. */
-    cluster_run(scene.cluster, watches_deadline(scene.node) + 1 - cluster_now(scene.cluster));
+    cluster_run(scene.cluster, parking_deadline(scene.node) + 1 - cluster_now(scene.cluster));
     FOR_EACH (thing) {
         submit_write(&thing->request, command_encode_delete_token(slice_text(thing->name)));
         if (id_of(thing) % GROUP == 0)

@@ -128,7 +128,7 @@ static void enqueue(struct call *call)
     const Etcd__LockRequest *request = call->rpc->request;
     call->rpc->on_failure = give_up;
     if (request->lease != 0 || !rpc_failed(call, 0))
-        lock_queue_enter(call, slice_of_field(request->value));
+        lock_queue_enter(call);
 }
 
 void etcd_lock(struct call *call)
@@ -140,6 +140,7 @@ void etcd_lock(struct call *call)
         lock_queue_new_waiter(call, sizeof *waiter, slice_of_field(request->name), 1);
     waiter->turn.counts_all_keys = true;
     waiter->turn.lease = request->lease != 0 ? (uint64_t)request->lease : random_id();
+    waiter->value = slice_of_field(request->value);
     waiter->done = on_waited;
     if (request->lease != 0) {
         enqueue(call);

@@ -300,12 +300,9 @@ static void finish_keepalive(struct node *node, struct op *op, bool is_logged)
     answer_keepalive(node, op, &renewed);
 }
 
-bool leases_confirmed(struct node *node, struct op *op)
+void leases_confirmed(struct node *node, struct op *op)
 {
-    if (!op_is_write(op) || op->write.confirming_term == 0)
-        return false;
     finish_keepalive(node, op, false);
-    return true;
 }
 
 /* ---- expiry: the leader proposes the revocation of expired leases */

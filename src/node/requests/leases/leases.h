@@ -20,13 +20,13 @@ void leases_decode_keepalive(struct op *op);
  * keepalive is answered later, once a majority has confirmed the leadership. */
 void leases_take_keepalives(struct node *node);
 /* Finishes the keepalive `op`.  Call when a majority has confirmed that this node was leader when
- * the request arrived.  Returns false, and does nothing, if `op` is another kind of request.
+ * the request arrived.
  *
  * Normally `op` is answered at once.  But a lease's first keepalive in each term needs a log entry,
  * as does every keepalive for a key that was put with a time to live.  This function then proposes
  * the entry, and `op` is answered after it.  If the lease is about to end, `op`
  * waits for that end. */
-bool leases_confirmed(struct node *node, struct op *op);
+void leases_confirmed(struct node *node, struct op *op);
 
 /* On the leader, finds the expired leases and keys, and proposes log entries that remove them. */
 void leases_run(struct node *node);

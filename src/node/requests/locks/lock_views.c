@@ -4,10 +4,8 @@
  * only at the front of the queue, so neither a new waiter nor a release pays for the queue's
  * length.
  *
- * Each waiter's request is itself a watch that never sees a change.  So watches.c handles its
- * deadline, its cancellation and its permission, and this file cancels it when its turn has come.
- * A watch must not be cancelled from the callback of another, so the callbacks here only mark their
- * view as due, and lock_views_run does the work. */
+ * The callbacks here only mark their view as due.  lock_views_run does the work, within its budget
+ * of processor time. */
 #include <node/requests/locks/lock_views.h>
 
 #include <auth/auth.h>
@@ -20,7 +18,8 @@
 #include <base/rb_tree.h>
 #include <base/slice.h>
 #include <node/lock_turn.h>
-#include <node/requests/locks/lock_entries.h>
+#include <node/requests/access.h>
+#include <node/requests/parking.h>
 #include <node/requests/reads/reads.h>
 #include <node/requests/watches/watches.h>
 #include <statemachine/statemachine.h>
@@ -46,13 +45,24 @@ enum {
     WORK_TURN = 256,
 };
 
+TAILQ_HEAD(turn_list, lock_turn);
+
+struct lock_entry {
+    RB_ENTRY(lock_entry) by_age, by_key;
+    struct slice key;
+    struct lock_blocker id;
+    struct turn_list turns; /* The requests that wait for this entry's turn. */
+};
+
 struct lock_view {
     RB_ENTRY(lock_view) by_name;
     TAILQ_ENTRY(lock_view) link;
     struct node *node;
     bool counts_all_keys;
     bool is_due;
-    struct lock_entries entries;
+    RB_HEAD(entries_by_age, lock_entry) by_age;
+    RB_HEAD(entries_by_key, lock_entry) by_key;
+    size_t n_entries, n_detached, bytes;
     /* Its range is the lock's prefix.  `next` is zero until the keys have been listed. */
     struct watch_cursor cursor;
     struct op op; /* The list or the watch. */
@@ -78,7 +88,26 @@ static int compare_names(const struct lock_view *a, const struct lock_view *b)
     return order != 0 ? order : a->counts_all_keys - b->counts_all_keys;
 }
 
+static int compare_keys(const struct lock_entry *a, const struct lock_entry *b)
+{
+    return slice_compare(a->key, b->key);
+}
+
+static int compare_ages(const struct lock_entry *a, const struct lock_entry *b)
+{
+    if (a->id.position != b->id.position)
+        return a->id.position > b->id.position ? 1 : -1;
+    return compare_keys(a, b);
+}
+
 RB_GENERATE_PRIVATE(views_by_name, lock_view, by_name, compare_names)
+RB_GENERATE_PRIVATE(entries_by_key, lock_entry, by_key, compare_keys)
+RB_GENERATE_PRIVATE(entries_by_age, lock_entry, by_age, compare_ages)
+
+static struct lock_entry *find_entry(struct lock_view *view, struct slice key)
+{
+    return RB_FIND(entries_by_key, &view->by_key, &(struct lock_entry){ .key = key });
+}
 
 static void mark_due(struct lock_view *view)
 {
@@ -120,27 +149,27 @@ static void notice_upgrade(struct node *node)
     all->has_data_of_version_2 = is_old && revision > 1;
 }
 
-/* Returns true if fewer entries are ahead than the smallest limit among them and the client's own.
- * Otherwise notes the nearest entries that prove the opposite, because they leave last. */
+/* If the client does not hold the lock, notes the nearest entries that prove it, because they leave
+ * last. */
 static bool holds_lock(struct lock_view *view, struct lock_turn *turn)
 {
-    struct lock_entry *entry = turn->entry;
-    uint32_t limit = turn->limit;
-    if (entry != NULL)
-        limit = (uint32_t)min_u64(limit, limit_of(view, entry, limit));
+    struct lock_entry *own = turn->entry;
+    struct lock_entry *entry = own != NULL ? RB_PREV(entries_by_age, &view->by_age, own)
+                                           : RB_MAX(entries_by_age, &view->by_age);
+    struct lock_tally tally = {};
+    uint32_t recorded = own != NULL ? limit_of(view, own, turn->limit) : turn->limit;
+    lock_tally_admit(&tally, (uint32_t)min_u64(turn->limit, recorded));
     bool lacks_record = lock_lease_limit(name_of(view), turn->lease) == 0;
-    for (turn->n_blockers = 0; turn->n_blockers < limit; turn->n_blockers++) {
-        entry = lock_entries_ahead(&view->entries, entry);
-        if (entry == NULL) {
-            turn->n_blockers = 0;
-            return true;
-        }
+    for (; entry != NULL; entry = RB_PREV(entries_by_age, &view->by_age, entry)) {
         count_visit(view);
-        limit = (uint32_t)min_u64(limit, limit_of(view, entry, turn->limit));
-        turn->blockers[turn->n_blockers] = entry->id;
-        if (lock_lease_limit(name_of(view), entry->id.named_lease) == 0)
-            lacks_record = true;
+        turn->blockers[tally.n - 1] = entry->id;
+        lacks_record = lacks_record || lock_lease_limit(name_of(view), entry->id.named_lease) == 0;
+        if (!lock_tally_admit(&tally, limit_of(view, entry, turn->limit)))
+            break;
     }
+    turn->n_blockers = entry != NULL ? tally.n - 1 : 0;
+    if (entry == NULL)
+        return true;
     notice_upgrade(view->node);
     /* As many blockers as the client's own limit are proof in cluster version 2 too. */
     turn->may_hold_by_old_rule = lacks_record && turn->n_blockers < turn->limit &&
@@ -153,7 +182,22 @@ static bool has_live_lease(const struct lock_view *view, uint64_t named_lease)
     return view->counts_all_keys || statemachine_lease(view->node->sm, named_lease) != NULL;
 }
 
-/* Ends the request if there is an answer for it.  The request must not be used afterwards. */
+/* Completes the request, which must not be used afterwards. */
+static void end_turn(struct lock_turn *turn, enum err err)
+{
+    struct lock_view *view = turn->view;
+    struct node *node = view->node;
+    TAILQ_REMOVE(turn->entry != NULL ? &turn->entry->turns : &view->arrivals, turn, link);
+    parking_remove(node, &turn->parked);
+    view->used_ms = node_now(node);
+    if (--view->n_turns == 0)
+        mark_due(view);
+    if (err == OK)
+        err = access_check(node, turn->parked.op);
+    node_complete(node, turn->parked.op, err != OK ? err : turn->err);
+}
+
+/* Ends the request if there is an answer for it. */
 static void decide(struct lock_view *view, struct lock_turn *turn)
 {
     const struct lock_entry *entry = turn->entry;
@@ -165,21 +209,21 @@ static void decide(struct lock_view *view, struct lock_turn *turn)
     else
         turn->state = holds_lock(view, turn) ? TURN_HOLDING : TURN_WAITING;
     turn->has_waited = turn->has_waited || turn->state == TURN_WAITING;
-    const struct lock_entry *oldest = lock_entries_behind(&view->entries, NULL);
+    const struct lock_entry *oldest = RB_MIN(entries_by_age, &view->by_age);
     turn->holder_lease = oldest != NULL ? oldest->id.named_lease : 0;
     if (turn->state != TURN_WAITING || turn->no_wait || entry == NULL)
-        watches_cancel(view->node, turn->op);
+        end_turn(turn, OK);
 }
 
 static void admit_front(struct lock_view *view)
 {
-    struct lock_entry *entry = NULL;
+    struct lock_tally tally = {};
+    struct lock_entry *entry;
     struct lock_turn *turn, *next;
-    for (uint64_t n_ahead = 0, limit = LOCK_HOLDERS_MAX;
-         n_ahead < limit && (entry = lock_entries_behind(&view->entries, entry)) != NULL;
-         n_ahead++) {
+    RB_FOREACH (entry, entries_by_age, &view->by_age) {
+        if (!lock_tally_admit(&tally, limit_of(view, entry, LOCK_HOLDERS_MAX)))
+            return;
         count_visit(view);
-        limit = min_u64(limit, limit_of(view, entry, LOCK_HOLDERS_MAX));
         TAILQ_FOREACH_SAFE (turn, &entry->turns, link, next)
             decide(view, turn);
     }
@@ -195,7 +239,7 @@ static void place_arrivals(struct lock_view *view)
 {
     struct lock_turn *turn;
     while ((turn = TAILQ_FIRST(&view->arrivals)) != NULL && has_reached(view, turn->revision)) {
-        turn->entry = turn->position != 0 ? lock_entries_find(&view->entries, turn->key) : NULL;
+        turn->entry = turn->position != 0 ? find_entry(view, turn->key) : NULL;
         if (turn->entry != NULL) {
             TAILQ_REMOVE(&view->arrivals, turn, link);
             TAILQ_INSERT_TAIL(&turn->entry->turns, turn, link);
@@ -208,6 +252,15 @@ static void place_arrivals(struct lock_view *view)
 
 /* ---- Following the lock's keys */
 
+static void count_entry(struct lock_view *view, const struct lock_entry *entry, int sign)
+{
+    size_t bytes = (size_t)sign * (sizeof *entry + entry->key.size);
+    view->n_entries += (size_t)sign;
+    view->n_detached += (size_t)sign * lock_blocker_is_detached(&entry->id);
+    view->bytes += bytes;
+    view->node->lock_views->bytes += bytes;
+}
+
 /* The entry's requests arrive again, and find out whether it has been replaced or is gone. */
 static void remove_entry(struct lock_view *view, struct lock_entry *entry)
 {
@@ -217,47 +270,50 @@ static void remove_entry(struct lock_view *view, struct lock_entry *entry)
         turn->entry = NULL;
         turn->revision = 0;
     }
-    view->node->lock_views->bytes -= view->entries.bytes;
-    lock_entries_remove(&view->entries, entry);
-    view->node->lock_views->bytes += view->entries.bytes;
+    RB_REMOVE(entries_by_key, &view->by_key, entry);
+    RB_REMOVE(entries_by_age, &view->by_age, entry);
+    count_entry(view, entry, -1);
+    free(entry);
 }
 
 static void clear_entries(struct lock_view *view)
 {
-    for (struct lock_entry *entry; (entry = lock_entries_behind(&view->entries, NULL)) != NULL;)
-        remove_entry(view, entry);
+    while (!RB_EMPTY(&view->by_age))
+        remove_entry(view, RB_MIN(entries_by_age, &view->by_age));
     view->cursor.next = (struct kv_position){ 0 };
     view->cursor.previous_from = 0;
 }
 
 static void take_key(struct lock_view *view, const struct kv_item *item, bool is_deleted)
 {
-    struct lock_entry *old = lock_entries_find(&view->entries, item->key);
+    struct lock_entry *old = find_entry(view, item->key);
     count_visit(view);
     if (old != NULL)
         remove_entry(view, old);
+    uint64_t named_lease = lock_key_lease(item->key);
     bool is_entry =
-        view->counts_all_keys || (lock_key_is_entry(view->cursor.lower, item->key, item->lease) &&
-                                  has_live_lease(view, lock_key_lease(item->key)));
-    if (is_deleted || !is_entry)
+        view->counts_all_keys || lock_key_is_entry(view->cursor.lower, item->key, item->lease);
+    if (is_deleted || !is_entry || !has_live_lease(view, named_lease))
         return;
-    view->node->lock_views->bytes -= view->entries.bytes;
-    lock_entries_add(&view->entries, item);
-    view->node->lock_views->bytes += view->entries.bytes;
+    struct lock_entry *entry = memory_new(sizeof *entry + item->key.size);
+    slice_copy(entry + 1, item->key);
+    entry->key = slice_of(entry + 1, item->key.size);
+    entry->id = (struct lock_blocker){ item->create_revision, named_lease, item->lease };
+    TAILQ_INIT(&entry->turns);
+    RB_INSERT(entries_by_key, &view->by_key, entry);
+    RB_INSERT(entries_by_age, &view->by_age, entry);
+    count_entry(view, entry, 1);
 }
 
 static void remove_ended_entries(struct lock_view *view)
 {
-    if (view->counts_all_keys || view->entries.n_detached == 0 ||
-        node_now(view->node) < view->check_ms)
+    struct lock_entry *entry, *next;
+    if (view->counts_all_keys || view->n_detached == 0 || node_now(view->node) < view->check_ms)
         return;
     view->check_ms = node_now(view->node) + CHECK_MS;
-    struct lock_entry *next = lock_entries_behind(&view->entries, NULL);
-    for (struct lock_entry *entry; (entry = next) != NULL;) {
-        next = lock_entries_behind(&view->entries, entry);
+    RB_FOREACH_SAFE (entry, entries_by_age, &view->by_age, next)
         if (lock_blocker_is_detached(&entry->id) && !has_live_lease(view, entry->id.named_lease))
             remove_entry(view, entry);
-    }
 }
 
 static void on_read(struct op *op)
@@ -287,8 +343,7 @@ static void read_on(struct lock_view *view)
     if (view->cursor.next.revision != 0) {
         /* A watch that waits does not say how far it has got. */
         view->cursor.no_wait = !TAILQ_EMPTY(&view->arrivals) || view->cursor.next.sub != 0;
-        prepare_op(view, OP_WATCH, node_now(node) + CHECK_MS)->watch =
-            (struct watch_op){ .cursor = &view->cursor, .is_internal = true };
+        prepare_op(view, OP_WATCH, node_now(node) + CHECK_MS)->watch.cursor = &view->cursor;
         watches_submit(node, &view->op);
         return;
     }
@@ -322,7 +377,7 @@ static enum err take_result(struct lock_view *view)
             view->cursor.next = kv_view_at(op->read.seen_revision);
     }
     /* When memory runs out, a view with more than half of what the others leave free gives way. */
-    uint64_t bytes = view->node->lock_views->bytes + view->entries.bytes;
+    uint64_t bytes = view->node->lock_views->bytes + view->bytes;
     return bytes > memory_budget(LOCK_VIEWS_BYTES_MAX) ? ERR_OVERLOADED : op->err;
 }
 
@@ -336,15 +391,14 @@ static struct lock_view *view_of(struct node *node, const struct lock_turn *turn
     if (view != NULL)
         return view;
     size_t size = turn->prefix.size;
-    view = memory_new(sizeof *view + 3 * size + 1);
+    view = memory_new(sizeof *view + 2 * size);
     view->node = node;
     view->counts_all_keys = turn->counts_all_keys;
     view->op.type = OP_STATUS;
     TAILQ_INIT(&view->arrivals);
-    /* The bounds are "jobs/" and "jobs0".  "jobs/\0" follows, for the requests' own watches. */
+    /* The bounds are "jobs/" and "jobs0". */
     unsigned char *bounds = (unsigned char *)(view + 1);
-    for (size_t i = 0; i < 3; i++)
-        slice_copy(bounds + i * size, turn->prefix);
+    slice_copy(slice_copy(bounds, turn->prefix), turn->prefix);
     bounds[2 * size - 1]++;
     view->cursor = (struct watch_cursor){ .lower = slice_of(bounds, size),
                                           .upper = slice_of(bounds + size, size),
@@ -367,7 +421,7 @@ static void view_free(struct lock_view *view)
 static bool is_needed(const struct lock_view *view)
 {
     return view->n_turns > 0 ||
-           (view->entries.n >= KEPT_ENTRIES_MIN && node_now(view->node) < view->used_ms + KEPT_MS);
+           (view->n_entries >= KEPT_ENTRIES_MIN && node_now(view->node) < view->used_ms + KEPT_MS);
 }
 
 /* Fails the present requests.  Those that their clients submit in response start afresh. */
@@ -378,7 +432,7 @@ static void fail_turns(struct lock_view *view, enum err err)
     for (size_t n = view->n_turns; n > 0; n--) {
         struct lock_turn *turn = TAILQ_FIRST(&view->arrivals);
         turn->err = err;
-        watches_cancel(view->node, turn->op);
+        end_turn(turn, OK);
     }
 }
 
@@ -418,30 +472,19 @@ void lock_views_run(struct node *node)
 
 /* ---- Requests */
 
-static void on_turn_ended(struct op *op)
+static void on_woken(struct node *, struct op *op, enum err err, bool)
 {
     struct lock_turn *turn = op->watch.turn;
-    struct lock_view *view = turn->view;
     /* The entries ahead may have changed since the request was placed. */
-    bool has_timed_out = turn->state == TURN_WAITING && turn->entry != NULL && !turn->no_wait;
-    if (has_timed_out && has_reached(view, 0))
-        holds_lock(view, turn);
-    TAILQ_REMOVE(turn->entry != NULL ? &turn->entry->turns : &view->arrivals, turn, link);
-    view->used_ms = node_now(view->node);
-    if (--view->n_turns == 0)
-        mark_due(view);
-    if (op->err == OK)
-        op->err = turn->err;
-    op->done = turn->done;
-    op->done(op);
+    if (turn->entry != NULL && has_reached(turn->view, 0))
+        holds_lock(turn->view, turn);
+    end_turn(turn, err);
 }
 
 void lock_views_submit(struct node *node, struct op *op)
 {
     struct lock_turn *turn = op->watch.turn;
     struct lock_view *view = turn->view = view_of(node, turn);
-    turn->op = op;
-    turn->done = op->done;
     turn->state = TURN_UNKNOWN;
     turn->entry = NULL;
     turn->err = OK;
@@ -451,15 +494,11 @@ void lock_views_submit(struct node *node, struct op *op)
     mark_due(view);
     /* Without a leader, a REST waiter ends when it fails to renew its lease.  A client of etcd's
      * API renews the lease itself, perhaps at another node, so it must be told. */
-    size_t size = turn->prefix.size;
-    const unsigned char *no_entry = (const unsigned char *)(view + 1) + 2 * size;
-    turn->cursor = (struct watch_cursor){ .lower = slice_of(no_entry, size),
-                                          .upper = slice_of(no_entry, size + 1),
-                                          .next = kv_view_at(INT64_MAX),
-                                          .needs_leader = turn->counts_all_keys };
-    op->watch.cursor = &turn->cursor;
-    op->done = on_turn_ended;
-    watches_submit(node, op);
+    turn->parked = (struct parked){ op, on_woken, .needs_leader = turn->counts_all_keys,
+                                    .counts_as_watch = true };
+    enum err refusal = parking_admit(node, &turn->parked);
+    if (refusal != OK)
+        end_turn(turn, refusal);
 }
 
 void lock_views_start(struct node *node)

@@ -6,9 +6,9 @@
 #include <node/shared/node_private.h>
 
 void lock_views_start(struct node *node);
-/* Call after all watches and reads have ended. */
+/* Call after all parked requests and reads have ended. */
 void lock_views_fini(struct node *node);
-/* Starts an OP_WATCH that has a `turn`. */
+/* Starts a request that has a `turn`. */
 void lock_views_submit(struct node *node, struct op *op);
 /* Brings the views up to date, and ends the requests whose turn has come. */
 void lock_views_run(struct node *node);

@@ -222,15 +222,11 @@ static void stop_revision_wait(struct node *node, struct op *op)
     node->reads->n_behind--;
 }
 
-static bool is_keepalive(const struct op *op)
-{
-    return op_is_write(op) && op->write.confirming_term != 0;
-}
-
 /* Returns the last log index whose effects the read `op` can see. */
 static raft_index visible_index(const struct node *node, const struct op *op)
 {
-    bool reads_leases = op->type == OP_LEASE_GET || op->type == OP_LEASE_LIST || is_keepalive(op);
+    bool reads_leases =
+        op->type == OP_LEASE_GET || op->type == OP_LEASE_LIST || op_is_confirming_keepalive(op);
     bool is_for_backup_or_digest = op->type == OP_ENTRIES || (op->need.areas & AREA_BACKUP) != 0;
     if (reads_leases || op->type == OP_QUOTA_LIST || op->type == OP_HISTORY ||
         is_for_backup_or_digest)
@@ -410,7 +406,7 @@ static void set_read_index(struct node *node, struct op *op, raft_index index)
 {
     /* A keepalive looks at a slow entry itself, instead of waiting for it (slow_entry.h). */
     raft_index slow = writes_slow_entry(node);
-    if (is_keepalive(op) && slow != 0)
+    if (op_is_confirming_keepalive(op) && slow != 0)
         index = min_u64(index, slow - 1);
     else if (writes_end_with_slow_entry(node, index))
         index = slow;

@@ -116,7 +116,7 @@ void wait_monitor_watch(struct wait_monitor *monitor)
         watch->op = (struct op){ .type = OP_WATCH,
                                  .deadline_ms = UINT64_MAX,
                                  .credential.kind = CREDENTIAL_NODE,
-                                 .watch = { .cursor = &watch->cursor, .is_internal = true },
+                                 .watch.cursor = &watch->cursor,
                                  .done = on_watched,
                                  .user = watch };
         submit_watch(watch);

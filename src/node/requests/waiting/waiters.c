@@ -6,11 +6,10 @@
  * then 4, and so on.  A round begins when the previous one has ended.  If only one write can
  * succeed, this wastes few attempts.  If a thousand can succeed, they need only ten rounds.
  *
- * Other modules call this file's callbacks while they iterate over their own lists.  So a callback
- * must not submit a request or free a queue.  It leaves that to waiters_run. */
+ * Reads and writes complete while their modules iterate over their own lists.  So their callbacks
+ * must not submit a request or free a queue.  They leave that to waiters_run. */
 #include <node/requests/waiting/waiters.h>
 
-#include <auth/auth.h>
 #include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/err.h>
@@ -18,12 +17,11 @@
 #include <base/os/memory_limit.h>
 #include <base/rb_tree.h>
 #include <base/slice.h>
-#include <node/requests/access.h>
+#include <node/requests/parking.h>
 #include <node/requests/reads/reads.h>
 #include <node/requests/waiting/turns.h>
 #include <node/requests/waiting/wait_condition.h>
 #include <node/requests/waiting/wait_monitor.h>
-#include <node/requests/watches/watches.h>
 #include <node/requests/writes/writes.h>
 #include <node/shared/peers.h>
 #include <peer/peer.h>
@@ -38,12 +36,6 @@
 #include <stdlib.h>
 
 enum {
-    /* The interval between scans of all waiting writes.  A scan finds the writes that need not wait
-     * any longer, for example because they were cancelled or have lost their permissions. */
-    SCAN_MS = 200,
-    /* The interval between scans is SCAN_MS, plus 1 ms for every SCANNED_PER_MS waiting writes.
-     * That limits the scans' share of the processor time. */
-    SCANNED_PER_MS = 64,
     /* A follower that applies several entries at once may never see that a condition was true.  So
      * after a change, it asks the leader for a turn.  A queue that was not served then waits this
      * long before it asks again. */
@@ -55,7 +47,7 @@ enum {
     IN_FLIGHT_BYTES_MAX = PROPOSALS_BYTES_MAX / 16,
 
     /* The following are estimates of processor time, in the units of node->work. */
-    WORK_SCAN = 16,     /* The cost of checking one waiter, without decoding its command. */
+    WORK_SCAN = 16,     /* The cost of looking at one waiter, without decoding its command. */
     WORK_REQUEST = 256, /* The cost of submitting or completing one request. */
     WORK_PER_OP = 32,   /* The cost of decoding and examining one operation of a command. */
     /* Copying n bytes costs n / BYTES_COPIED_PER_WORK units of processor time. */
@@ -68,7 +60,7 @@ enum waiter_state {
     /* The write has not been sorted into a queue yet.  It is in the list `arrived`. */
     WAITER_ARRIVED,
     /* The write waits for its condition or its timeout.  It is in the queue for that
-     * condition, and in the tree `by_time`. */
+     * condition, and is parked. */
     WAITER_WAITING,
     /* The write is being executed.  If it was in a queue, it stays there, so that it keeps its
      * position if it has to wait again. */
@@ -88,20 +80,16 @@ struct waiter {
     struct wait_queue *queue;
     TAILQ_ENTRY(waiter) arrived_link;
     RB_ENTRY(waiter) by_place;
-    TAILQ_ENTRY(waiter) scan_link;
-    RB_ENTRY(waiter) by_time;
-    uint64_t sequence; /* Numbers the waiters in the order of their arrival. */
-    uint64_t until_ms, since_us;
+    struct parked parked;
+    uint64_t since_us;
     int64_t began_ms; /* When the client began to wait, perhaps in a poll at another node. */
     /* The bytes that this write counts against IN_FLIGHT_BYTES_MAX. */
     uint64_t charged_bytes;
 
     struct write_name name;
-    uint64_t auth_epoch; /* The value of waiters.auth_epoch when the permissions were checked. */
     bool has_attempted;
     bool is_readonly; /* Its attempts are reads on this node.  Set when it is admitted. */
 };
-TAILQ_HEAD(waiter_list, waiter);
 
 /* The writes that wait for the same condition, with the longest wait first. */
 struct wait_queue {
@@ -135,27 +123,16 @@ struct wait_queue {
 };
 
 struct waiters {
-    struct waiter_list arrived;
+    TAILQ_HEAD(, waiter) arrived;
     RB_HEAD(queue_tree, wait_queue) queues;
     /* The queues that waiters_run must look at, because something about them has changed. */
     TAILQ_HEAD(, wait_queue) due;
     TAILQ_HEAD(, wait_queue) holding; /* In the order in which they began to hold a turn. */
     struct turns *turns;
-    RB_HEAD(waiter_tree, waiter) by_time;
-    /* Every waiter, in the order in which the periodic scan() visits them. */
-    struct waiter_list all;
-    uint32_t n, n_forwarded;
-    uint64_t next_sequence;
     /* The sum of `charged_bytes` over the waiters in the state WAITER_ATTEMPTING. */
     uint64_t in_flight_bytes;
     /* The sum of `charged_bytes` over the writes that followers have forwarded to this node. */
     uint64_t forwarded_bytes;
-    uint64_t scan_ms;     /* The time at which the next check of all waiters begins. */
-    uint32_t n_unscanned; /* How many waiters the current check has still to visit. */
-    /* Incremented whenever roles or tokens may have changed, so that each waiter's permissions are
-     * checked again. */
-    uint64_t auth_epoch;
-    uint64_t auth_version; /* The last value seen of statemachine_auth_version. */
 };
 
 static int compare_queues(const struct wait_queue *a, const struct wait_queue *b)
@@ -165,23 +142,15 @@ static int compare_queues(const struct wait_queue *a, const struct wait_queue *b
     return wait_condition_compare(&a->monitor.condition, &b->monitor.condition);
 }
 
-static int compare_times(const struct waiter *a, const struct waiter *b)
-{
-    if (a->until_ms != b->until_ms)
-        return a->until_ms < b->until_ms ? -1 : 1;
-    return (a->sequence > b->sequence) - (a->sequence < b->sequence);
-}
-
 static int compare_places(const struct waiter *a, const struct waiter *b)
 {
     if (a->began_ms != b->began_ms)
         return a->began_ms < b->began_ms ? -1 : 1;
-    return (a->sequence > b->sequence) - (a->sequence < b->sequence);
+    return (a->parked.sequence > b->parked.sequence) - (a->parked.sequence < b->parked.sequence);
 }
 
 RB_GENERATE_PRIVATE(place_tree, waiter, by_place, compare_places)
 RB_GENERATE_PRIVATE(queue_tree, wait_queue, by_condition, compare_queues)
-RB_GENERATE_PRIVATE(waiter_tree, waiter, by_time, compare_times)
 
 void waiters_start(struct node *node)
 {
@@ -189,13 +158,7 @@ void waiters_start(struct node *node)
     TAILQ_INIT(&all->arrived);
     TAILQ_INIT(&all->due);
     TAILQ_INIT(&all->holding);
-    TAILQ_INIT(&all->all);
     all->turns = turns_new();
-}
-
-uint32_t waiters_count(const struct node *node)
-{
-    return node->waiters->n - node->waiters->n_forwarded;
 }
 
 /* Returns the follower that has forwarded the waiter's write, or 0. */
@@ -207,11 +170,6 @@ static raft_id follower_of(const struct waiter *waiter)
 static bool is_forwarded(const struct waiter *waiter)
 {
     return follower_of(waiter) != 0;
-}
-
-static bool is_cancelled(const struct waiter *waiter)
-{
-    return atomic_load_explicit(&waiter->op->cancelled, memory_order_relaxed);
 }
 
 /* ---- joining and leaving a queue */
@@ -274,14 +232,14 @@ static void queue_free(struct waiters *all, struct wait_queue *queue)
     free(queue);
 }
 
-/* Takes the waiter out of the list or tree that belongs to its state. */
+/* Takes the waiter out of the list or the parking, according to its state. */
 static void leave_state(struct waiter *waiter)
 {
     struct waiters *all = waiter->node->waiters;
     if (waiter->state == WAITER_ARRIVED)
         TAILQ_REMOVE(&all->arrived, waiter, arrived_link);
     else if (waiter->state == WAITER_WAITING)
-        RB_REMOVE(waiter_tree, &all->by_time, waiter);
+        parking_remove(waiter->node, &waiter->parked);
 }
 
 static void set_state(struct waiter *waiter, enum waiter_state state)
@@ -292,7 +250,7 @@ static void set_state(struct waiter *waiter, enum waiter_state state)
     if (state == WAITER_ARRIVED)
         TAILQ_INSERT_TAIL(&all->arrived, waiter, arrived_link);
     else if (state == WAITER_WAITING)
-        RB_INSERT(waiter_tree, &all->by_time, waiter);
+        parking_add(waiter->node, &waiter->parked);
 }
 
 static void join_queue(struct waiter *waiter, struct wait_queue *queue)
@@ -330,12 +288,10 @@ static void finish(struct waiter *waiter, enum err err)
         op->write.waited_us = node_now_us(node) - waiter->since_us;
     leave_state(waiter);
     leave_queue(waiter);
-    TAILQ_REMOVE(&all->all, waiter, scan_link);
-    all->n--;
-    if (is_forwarded(waiter)) {
-        all->n_forwarded--;
+    if (is_forwarded(waiter))
         all->forwarded_bytes -= waiter->charged_bytes;
-    }
+    else
+        node->n_waiters--;
     op->done = waiter->done;
     op->user = waiter->user;
     free(waiter);
@@ -413,7 +369,7 @@ static void attempt(struct waiter *waiter)
 {
     struct node *node = waiter->node;
     struct op *op = waiter->op;
-    if (is_cancelled(waiter)) {
+    if (op->cancelled) {
         fail(waiter, ERR_OVERLOADED);
         return;
     }
@@ -632,54 +588,7 @@ static void advance_queue(struct node *node, struct wait_queue *queue)
     }
 }
 
-/* ---- arriving */
-
-static struct waiter *waiter_new(struct node *node, struct op *op, uint64_t until_ms)
-{
-    struct waiters *all = node->waiters;
-    struct waiter *waiter = memory_new(sizeof *waiter);
-    *waiter = (struct waiter){ .node = node,
-                               .op = op,
-                               .done = op->done,
-                               .user = op->user,
-                               .state = WAITER_ARRIVED,
-                               .sequence = all->next_sequence++,
-                               .until_ms = until_ms,
-                               .since_us = node_now_us(node),
-                               .charged_bytes = charged_bytes_of(op) };
-    uint64_t waited_ms = min_u64(op->write.waited_before_ms, INT64_MAX);
-    waiter->began_ms = (int64_t)node_now(node) - (int64_t)waited_ms;
-    op->done = on_attempt_done;
-    op->user = waiter;
-    TAILQ_INSERT_TAIL(&all->arrived, waiter, arrived_link);
-    TAILQ_INSERT_TAIL(&all->all, waiter, scan_link);
-    all->n++;
-    node_wake(node);
-    return waiter;
-}
-
-void waiters_submit(struct node *node, struct op *op)
-{
-    if (waiters_count(node) + watches_count(node) >= WATCHES_MAX)
-        node_complete(node, op, ERR_OVERLOADED);
-    else
-        waiter_new(node, op, op->write.wait_until_ms);
-}
-
-void waiters_submit_forwarded(struct node *node, struct op *op)
-{
-    struct waiters *all = node->waiters;
-    /* Normally the leader holds `op` as a waiter and tests the condition first, to save a log
-     * entry.  Skip that if forwarded waiters already use too much memory.  Applying the write tests
-     * the condition too, and the follower does the waiting if it is false. */
-    if (all->forwarded_bytes >= memory_budget(IN_FLIGHT_BYTES_MAX)) {
-        writes_submit(node, op);
-        return;
-    }
-    struct waiter *waiter = waiter_new(node, op, op->deadline_ms);
-    all->n_forwarded++;
-    all->forwarded_bytes += waiter->charged_bytes;
-}
+/* ---- admitting */
 
 /* Decodes the waiter's command.  Returns false if the command is invalid, or has more operations
  * than a waiting command may have. */
@@ -711,7 +620,6 @@ static void admit(struct node *node, struct waiter *waiter)
     }
     waiter->is_readonly = command_is_readonly(blob_slice(waiter->op->write.command));
     waiter->name = statemachine_write_name(&command);
-    waiter->auth_epoch = node->waiters->auth_epoch;
     /* Waiting is pointless if the client lacks permission, or if the write is a retry whose result
      * is already stored. */
     if (!waiter->has_attempted &&
@@ -760,29 +668,15 @@ static void time_out(struct node *node, struct waiter *waiter)
 static bool has_lost_permission(struct node *node, struct waiter *waiter)
 {
     struct command command;
-    if (waiter->auth_epoch == node->waiters->auth_epoch)
-        return false;
-    waiter->auth_epoch = node->waiters->auth_epoch;
-    return !decode(waiter, &command) || !statemachine_permits(node->sm, &command);
+    return parking_take_auth_change(node, &waiter->parked) &&
+           (!decode(waiter, &command) || !statemachine_permits(node->sm, &command));
 }
 
-static void check_waiter(struct node *node, struct waiter *waiter)
+static void on_scan(struct node *node, struct op *op)
 {
-    struct op *op = waiter->op;
-    if (waiter->state != WAITER_WAITING || is_forwarded(waiter))
-        return;
-    /* The root token can become invalid without any change to the replicated state, so check that
-     * token every time. */
-    enum err err = op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
-    /* At shutdown, fail every waiting write.  This is a fallback.  Most queues are watching
-     * their keys, and fail their writes when the shutdown ends that watch.  But a queue stops
-     * watching while it tests its condition. */
-    if (node->modes.stopping)
-        err = ERR_SHUTTING_DOWN;
-    if (err != OK || is_cancelled(waiter)) {
-        fail(waiter, err != OK ? err : ERR_OVERLOADED);
-    } else if (may_attempt(node->waiters) &&
-               (has_stored_result(waiter) || has_lost_permission(node, waiter))) {
+    struct waiter *waiter = op->user;
+    if (!is_forwarded(waiter) && may_attempt(node->waiters) &&
+        (has_stored_result(waiter) || has_lost_permission(node, waiter))) {
         /* The request need not wait any longer, because its answer is already decided.  Either the
          * client has lost its permission, or the client also sent the request to another node, and
          * the result is now stored under the idempotency key.  Attempting the write gets the client
@@ -792,30 +686,60 @@ static void check_waiter(struct node *node, struct waiter *waiter)
     }
 }
 
-static void scan(struct node *node)
+/* At shutdown, this is a fallback.  Most queues are watching their keys, and fail their writes when
+ * the shutdown ends that watch.  But a queue stops watching while it tests its condition. */
+static void on_woken(struct node *, struct op *op, enum err err, bool)
+{
+    if (!is_forwarded(op->user))
+        fail(op->user, err != OK ? err : ERR_OVERLOADED);
+}
+
+/* ---- submitting */
+
+static void add_waiter(struct node *node, struct op *op, uint64_t until_ms)
 {
     struct waiters *all = node->waiters;
-    if (all->n_unscanned == 0 && node->now_ms >= all->scan_ms) {
-        all->n_unscanned = all->n;
-        all->scan_ms = node->now_ms + SCAN_MS + all->n / SCANNED_PER_MS;
-    }
-    for (; all->n_unscanned > 0 && node_spend(node, WORK_SCAN); all->n_unscanned--) {
-        struct waiter *waiter = TAILQ_FIRST(&all->all);
-        if (waiter == NULL)
-            continue;
-        TAILQ_REMOVE(&all->all, waiter, scan_link);
-        TAILQ_INSERT_TAIL(&all->all, waiter, scan_link);
-        check_waiter(node, waiter);
-    }
+    struct waiter *waiter = memory_new(sizeof *waiter);
+    *waiter = (struct waiter){ .node = node,
+                               .op = op,
+                               .done = op->done,
+                               .user = op->user,
+                               .state = WAITER_ARRIVED,
+                               .parked = { op, on_woken, on_scan, until_ms },
+                               .since_us = node_now_us(node),
+                               .charged_bytes = charged_bytes_of(op) };
+    uint64_t waited_ms = min_u64(op->write.waited_before_ms, INT64_MAX);
+    waiter->began_ms = (int64_t)node_now(node) - (int64_t)waited_ms;
+    op->done = on_attempt_done;
+    op->user = waiter;
+    TAILQ_INSERT_TAIL(&all->arrived, waiter, arrived_link);
+    if (is_forwarded(waiter))
+        all->forwarded_bytes += waiter->charged_bytes;
+    else
+        node->n_waiters++;
+    node_wake(node);
+}
+
+void waiters_submit(struct node *node, struct op *op)
+{
+    if (node->n_waiters + node->n_watches >= WATCHES_MAX)
+        node_complete(node, op, ERR_OVERLOADED);
+    else
+        add_waiter(node, op, op->write.wait_until_ms);
+}
+
+void waiters_submit_forwarded(struct node *node, struct op *op)
+{
+    /* Normally the leader holds `op` as a waiter and tests the condition first, to save a log
+     * entry.  Skip that if forwarded waiters already use too much memory.  Applying the write tests
+     * the condition too, and the follower does the waiting if it is false. */
+    if (node->waiters->forwarded_bytes >= memory_budget(IN_FLIGHT_BYTES_MAX))
+        writes_submit(node, op);
+    else
+        add_waiter(node, op, op->deadline_ms);
 }
 
 /* ---- the task */
-
-static struct waiter *first_timed_out(struct node *node)
-{
-    struct waiter *waiter = RB_MIN(waiter_tree, &node->waiters->by_time);
-    return waiter != NULL && waiter->until_ms <= node->now_ms ? waiter : NULL;
-}
 
 /* Continues the queues that have held a turn for long enough. */
 static void end_holds(struct node *node)
@@ -835,64 +759,47 @@ static bool advance_queues(struct node *node)
     struct waiter *arrived = TAILQ_FIRST(&all->arrived);
     if (arrived != NULL)
         admit(node, arrived);
-    struct waiter *timed_out = first_timed_out(node);
-    if (timed_out != NULL)
-        time_out(node, timed_out);
+    const struct parked *earliest = parking_earliest(node);
+    bool has_timed_out = earliest != NULL && earliest->until_ms <= node->now_ms;
+    if (has_timed_out)
+        time_out(node, earliest->op->user);
     struct wait_queue *queue = TAILQ_FIRST(&all->due);
     if (queue != NULL) {
         TAILQ_REMOVE(&all->due, queue, due_link);
         queue->is_due = false;
         advance_queue(node, queue);
     }
-    return arrived != NULL || timed_out != NULL || queue != NULL;
+    return arrived != NULL || has_timed_out || queue != NULL;
 }
 
 void waiters_run(struct node *node)
 {
-    struct waiters *all = node->waiters;
-    if (all->n == 0 && TAILQ_EMPTY(&all->due))
-        return;
-    if (all->auth_version != statemachine_auth_version(node->sm)) {
-        all->auth_version = statemachine_auth_version(node->sm);
-        all->auth_epoch++;
-    }
-    /* Let scan() use only half of `node->work`, so that a long scan leaves time for the loop
-     * below. */
-    uint64_t half = node->work / 2;
-    node->work -= half;
-    scan(node);
-    node->work += half;
     end_holds(node);
-    while (may_attempt(all) && node_spend(node, 1) && advance_queues(node))
+    while (may_attempt(node->waiters) && advance_queues(node) && node_spend(node, 1))
         continue;
-}
-
-void waiters_on_snapshot(struct node *node)
-{
-    node->waiters->auth_epoch++;
 }
 
 uint64_t waiters_deadline(const struct node *node)
 {
     struct waiters *all = node->waiters;
-    if (all->n == 0)
-        return UINT64_MAX;
     /* Ignore the writes' timeouts (`until_ms`) while the limit on writes in flight is reached.  A
      * write whose wait times out must still be submitted, to get its result, and there is no space
      * for that now.  The next write that completes wakes the node. */
     if (!may_attempt(all))
-        return all->scan_ms;
-    const struct waiter *first = RB_MIN(waiter_tree, &all->by_time);
+        return UINT64_MAX;
+    const struct parked *first = parking_earliest(node);
     const struct wait_queue *holding = TAILQ_FIRST(&all->holding);
-    uint64_t due_ms = min_u64(all->scan_ms, first != NULL ? first->until_ms : UINT64_MAX);
+    uint64_t due_ms = first != NULL ? first->until_ms : UINT64_MAX;
     return holding != NULL ? min_u64(due_ms, holding->hold_until_ms) : due_ms;
 }
 
 void waiters_fini(struct node *node)
 {
     struct waiters *all = node->waiters;
-    while (!TAILQ_EMPTY(&all->all))
-        fail(TAILQ_FIRST(&all->all), ERR_SHUTTING_DOWN);
+    while (!TAILQ_EMPTY(&all->arrived))
+        fail(TAILQ_FIRST(&all->arrived), ERR_SHUTTING_DOWN);
+    while (parking_earliest(node) != NULL)
+        fail(parking_earliest(node)->op->user, ERR_SHUTTING_DOWN);
     while (!RB_EMPTY(&all->queues))
         queue_free(all, RB_ROOT(&all->queues));
     turns_free(all->turns);

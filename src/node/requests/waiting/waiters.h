@@ -42,11 +42,6 @@ void waiters_on_turn(struct node *node, raft_id from, const struct frame *frame)
 /* Submits the waiting writes whose condition now holds or whose wait has timed out.  Stops when the
  * budget of processor time in node->work is used up. */
 void waiters_run(struct node *node);
-/* Call when a snapshot has replaced the state.  The snapshot may have other roles and tokens, so
- * the permissions of all waiters are checked again. */
-void waiters_on_snapshot(struct node *node);
-/* Returns the number of waiters from clients of this node, not counting forwarded writes. */
-uint32_t waiters_count(const struct node *node);
 uint64_t waiters_deadline(const struct node *node);
 
 #endif

@@ -17,17 +17,17 @@
 #include <auth/auth.h>
 #include <base/arithmetic.h>
 #include <base/blob.h>
+#include <base/err.h>
 #include <base/limits.h>
 #include <base/slice.h>
 #include <node/change_page.h>
 #include <node/fair_queue.h>
-#include <node/health/serving.h>
 #include <node/op_list.h>
 #include <node/requests/access.h>
+#include <node/requests/parking.h>
 #include <node/requests/watches/range_index.h>
 #include <node/requests/watches/watch_reads.h>
 #include <node/requests/writes/history_retention.h>
-#include <node/shared/timeouts.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_auth.h>
 #include <statemachine/statemachine_compaction.h>
@@ -38,13 +38,6 @@
 #include <stdlib.h>
 
 enum {
-    /* The interval at which all watches are checked for deadlines and cancellation. The check
-     * visits every watch, so it must not run often. */
-    SCAN_MS = 200,
-    /* The estimated number of watches that one scan can check per millisecond.  Besides the
-     * periodic scans, watches_scan_soon schedules a scan to remove cancelled watches.  It delays
-     * that scan by the estimated duration of one scan, so that scans do not run back to back. */
-    SCANNED_PER_MS = 1000,
     /* The processor time that a new or newly woken watch may spend on searching the history.  A
      * longer search continues later, so that it does not hold up other watches. */
     WORK_FIRST_SEARCH = WORK_SLICE / 8,
@@ -67,11 +60,9 @@ struct topic {
      * is cast to `struct topic *`. */
     struct range_entry range;
     struct op_list watches;
-    bool has_changes;
-    /* The revision of the first change in the key range since these watches began to wait.  Valid
-     * only while `has_changes` is true. */
+    /* The revision of the first change in the key range since these watches began to wait, or 0. */
     uint64_t first_change;
-    /* While `has_changes` is true, links this struct into the list `changed` in struct watches. */
+    /* After a change, links this struct into the list `changed` in struct watches. */
     TAILQ_ENTRY(topic) link;
     unsigned char bytes[]; /* Holds the bytes of range.lower and range.upper. */
 };
@@ -88,21 +79,12 @@ struct watches {
     /* Watches that have searched part of the history without finding a change, and must search
      * further.  Their op->watch.topic is NULL, because they are not waiting for new changes yet. */
     struct fair_queue behind;
-    /* Maps a client connection to its newest waiting watch, or to NULL.  park() uses the table to
-     * keep a connection's watches adjacent in a topic's list. */
+    /* Maps a client connection to its newest waiting watch, or to NULL.  join_topic uses the table
+     * to keep a connection's watches adjacent in a topic's list. */
     struct op *last_of_connection[CONNECTION_SLOTS];
-    struct op_list ops; /* Every watch that has not completed, linked through op->watch.link. */
-    uint32_t n; /* The number of pending watches, without those that have `is_internal` set. */
     /* A position in the history of changes.  Every change before it has been compared with the key
      * ranges of the waiting watches. */
     struct kv_position dispatched;
-    uint64_t scan_ms;
-    /* The time at which this node will have been without a leader for too long.  From then on, any
-     * watch with the flag `needs_leader` fails. */
-    uint64_t no_leader_deadline_ms;
-    /* The value of statemachine_auth_version when the permissions of all watches were last
-     * checked. */
-    uint64_t auth_version;
     /* A cache that lets watches share reads of the history.  watches_run empties it when no watch
      * has anything left to read. */
     struct watch_reads recent_reads;
@@ -114,13 +96,7 @@ void watches_start(struct node *node)
     TAILQ_INIT(&all->changed);
     fair_queue_init(&all->submitted);
     fair_queue_init(&all->behind);
-    TAILQ_INIT(&all->ops);
     all->dispatched = kv_view_at(statemachine_applied_revision(node->sm));
-}
-
-uint32_t watches_count(const struct node *node)
-{
-    return node->watches->n;
 }
 
 /* ---- topics */
@@ -147,7 +123,7 @@ static struct op **connection_slot(struct watches *all, const struct op *op)
 }
 
 /* Makes an up-to-date watch wait for the next change in its key range. */
-static void park(struct node *node, struct op *op)
+static void join_topic(struct node *node, struct op *op)
 {
     struct watches *all = node->watches;
     if (all->idle.root == NULL)
@@ -155,6 +131,9 @@ static void park(struct node *node, struct op *op)
     struct topic *topic = topic_of(all, op->watch.cursor);
     struct op **last = connection_slot(all, op);
     op->watch.topic = topic;
+    /* A node that is cut off from the cluster must fail the watch.  Otherwise the client would keep
+     * getting heartbeats from this node, and never try another. */
+    op->watch.parked.needs_leader = op->watch.cursor->needs_leader;
     /* Keep the watches of one connection adjacent in the list.  They then tend to complete in the
      * same iteration of the event loop, so one socket write sends all their events. */
     if (op->watch.connection != 0 && *last != NULL && (*last)->watch.topic == topic)
@@ -174,6 +153,7 @@ static void leave(struct watches *all, struct op *op)
 {
     struct topic *topic = op->watch.topic;
     op->watch.topic = NULL;
+    op->watch.parked.needs_leader = false;
     if (topic == NULL) {
         fair_queue_remove(op->watch.is_new ? &all->submitted : &all->behind, op);
         op->watch.is_new = false;
@@ -184,7 +164,7 @@ static void leave(struct watches *all, struct op *op)
         *connection_slot(all, op) = NULL;
     if (!TAILQ_EMPTY(&topic->watches))
         return;
-    if (topic->has_changes)
+    if (topic->first_change != 0)
         TAILQ_REMOVE(&all->changed, topic, link);
     else
         ranges_remove(&all->idle, &topic->range);
@@ -195,7 +175,6 @@ static void wake_topic(struct node *node, struct topic *topic, uint64_t first_ch
 {
     struct watches *all = node->watches;
     ranges_remove(&all->idle, &topic->range);
-    topic->has_changes = true;
     topic->first_change = first_change;
     TAILQ_INSERT_TAIL(&all->changed, topic, link);
     node_wake(node);
@@ -212,9 +191,7 @@ static void done(struct node *node, struct op *op, enum err err)
         op->watch.page = NULL;
     }
     op->watch.changes = *change_page_changes(op->watch.page);
-    TAILQ_REMOVE(&node->watches->ops, op, watch.link);
-    if (!op->watch.is_internal)
-        node->watches->n--;
+    parking_remove(node, &op->watch.parked);
     op->watch.oldest = statemachine_oldest_watchable(node->sm);
     op->watch.term = node->term;
     node_complete(node, op, err);
@@ -263,14 +240,12 @@ static bool is_at_end(const struct node *node, const struct watch_cursor *cursor
 
 /* Returns true if `op` has a key pattern, and has passed its deadline or was cancelled.
  *
- * A watch request ends when it finds changes to return, or else when the periodic watches_scan
- * times it out.  But the scan skips a watch that has unread changes.  If keys keep changing without
+ * A watch request ends when it finds changes to return, or else when parking.c times it out.
+ * But expire() spares a watch that has unread changes.  If keys keep changing without
  * matching the pattern, neither happens, so this check must end the request. */
 static bool is_overdue(struct node *node, const struct op *op)
 {
-    return op->watch.cursor->match.size > 0 &&
-           (node_now(node) >= op->deadline_ms ||
-            atomic_load_explicit(&op->cancelled, memory_order_relaxed));
+    return op->watch.cursor->match.size > 0 && (node_now(node) >= op->deadline_ms || op->cancelled);
 }
 
 static void serve_watch(struct node *node, struct op *op, uint64_t budget)
@@ -292,7 +267,7 @@ static void serve_watch(struct node *node, struct op *op, uint64_t budget)
     else if (is_behind)
         await_turn(node, &node->watches->behind, op);
     else
-        park(node, op);
+        join_topic(node, op);
 }
 
 static void skip_to(struct watch_cursor *cursor, uint64_t revision)
@@ -352,6 +327,29 @@ void watches_run(struct node *node)
         watch_reads_clear(&all->recent_reads);
 }
 
+/* ---- timeouts and cancellation */
+
+static bool has_changes(const struct op *op)
+{
+    return op->watch.topic != NULL && op->watch.topic->first_change != 0;
+}
+
+/* Completes a watch request without delivering any changes.  Unless `is_final` is set, spares a
+ * watch that is about to deliver some. */
+static void expire(struct node *node, struct op *op, enum err err, bool is_final)
+{
+    if (has_changes(op) && !is_final)
+        return;
+    bool is_waiting_for_change = op->watch.topic != NULL && !has_changes(op);
+    /* All changes before `dispatched.revision` have been checked, and none has woken this watch.
+     * Advance its cursor to that revision, so that the client's next request need not search that
+     * history again. */
+    if (is_waiting_for_change)
+        skip_to(op->watch.cursor, node->watches->dispatched.revision);
+    leave(node->watches, op);
+    done(node, op, err);
+}
+
 /* ---- events */
 
 void watches_submit(struct node *node, struct op *op)
@@ -365,17 +363,16 @@ void watches_submit(struct node *node, struct op *op)
         cursor->previous_from = compacted + 1;
         skip_to(cursor, FIRST_CHANGE);
     }
-    op->watch.topic = NULL;
-    if (!op->watch.is_internal)
-        all->n++;
-    TAILQ_INSERT_TAIL(&all->ops, op, watch.link);
-    enum err refusal = serving_refusal(node, GATE_DATA | GATE_WAIT);
-    if (refusal != OK || all->n > WATCHES_MAX) {
-        done(node, op, refusal != OK ? refusal : ERR_OVERLOADED);
+    /* The node's own watches serve waiting writes and clients of locks, which count already. */
+    bool is_own = op->credential.kind == CREDENTIAL_NODE;
+    op->watch.parked = (struct parked){ op, expire, .counts_as_watch = !is_own };
+    enum err refusal = parking_admit(node, &op->watch.parked);
+    if (refusal != OK) {
+        done(node, op, refusal);
     } else if (is_gone || is_at_end(node, cursor)) {
         done(node, op, is_gone ? ERR_COMPACTED : OK);
     } else if (cursor->next.revision > statemachine_revision(node->sm)) {
-        park(node, op);
+        join_topic(node, op);
     } else {
         op->watch.is_new = true;
         await_turn(node, &all->submitted, op);
@@ -383,113 +380,12 @@ void watches_submit(struct node *node, struct op *op)
     }
 }
 
-void watches_on_snapshot(struct node *node)
-{
-    /* No real version has this value, so the next watches_scan checks all permissions again. */
-    node->watches->auth_version = UINT64_MAX;
-}
-
-/* ---- timeouts and cancellation */
-
-static bool has_changes(const struct op *op)
-{
-    const struct topic *topic = op->watch.topic;
-    return topic != NULL && topic->has_changes;
-}
-
-/* Completes a watch request without delivering any changes. */
-static void expire(struct node *node, struct op *op, enum err err)
-{
-    bool is_waiting_for_change = op->watch.topic != NULL && !has_changes(op);
-    /* All changes before `dispatched.revision` have been checked, and none has woken this watch.
-     * Advance its cursor to that revision, so that the client's next request need not search that
-     * history again. */
-    if (is_waiting_for_change)
-        skip_to(op->watch.cursor, node->watches->dispatched.revision);
-    leave(node->watches, op);
-    done(node, op, err);
-}
-
-static void check_watch(struct node *node, struct op *op, uint64_t now_ms, bool reauthorize)
-{
-    bool cancelled = atomic_load_explicit(&op->cancelled, memory_order_relaxed);
-    /* The root token is not stored in the replicated state, so it can become invalid without a
-     * change in statemachine_auth_version.  A watch that uses the root token is therefore checked
-     * every time. */
-    bool needs_check = reauthorize || op->credential.kind == CREDENTIAL_ROOT;
-    bool ends_all = now_ms == UINT64_MAX;
-    enum err err = needs_check ? access_check(node, op) : OK;
-    if (err != OK)
-        expire(node, op, err);
-    else if (node->modes.stopping || ends_all)
-        expire(node, op, ERR_SHUTTING_DOWN);
-    else if (op->watch.cursor->needs_leader && op->watch.topic != NULL && !has_changes(op) &&
-             now_ms >= node->watches->no_leader_deadline_ms)
-        /* This node seems to be cut off from the cluster, so fail the watch.  Otherwise the client
-         * would keep getting heartbeats from this node, and never try another. */
-        expire(node, op, ERR_NO_LEADER);
-    else if ((now_ms >= op->deadline_ms || cancelled) && !has_changes(op))
-        expire(node, op, OK);
-}
-
-static void update_no_leader_deadline(struct node *node, uint64_t now_ms)
-{
-    struct watches *all = node->watches;
-    uint64_t timeout_ms = node_fault_grace_ms(node);
-    bool is_first_check = all->no_leader_deadline_ms == 0;
-    /* If this check is long overdue, for example because the process was paused, it is unknown how
-     * long the leader has been missing.  So start the timeout afresh. */
-    bool is_long_overdue = now_ms > all->scan_ms + timeout_ms;
-    if (node->leader != 0 || is_first_check || is_long_overdue)
-        all->no_leader_deadline_ms = now_ms + timeout_ms;
-}
-
-void watches_scan(struct node *node, uint64_t now_ms)
-{
-    struct watches *all = node->watches;
-    uint64_t version = statemachine_auth_version(node->sm);
-    bool reauthorize = version != all->auth_version;
-    struct op *op, *next;
-    enum err refusal = serving_refusal(node, GATE_WAIT);
-    if (refusal != OK)
-        watches_refuse_all(node, refusal);
-    /* A lost permission can wait for the next scan too, because done() checks before any delivery.
-     * Otherwise each revocation would visit all watches. */
-    if (now_ms < all->scan_ms && !node->modes.stopping)
-        return;
-    update_no_leader_deadline(node, now_ms);
-    all->scan_ms = now_ms == UINT64_MAX ? 0 : now_ms + SCAN_MS;
-    all->auth_version = version;
-    TAILQ_FOREACH_SAFE (op, &all->ops, watch.link, next)
-        check_watch(node, op, now_ms, reauthorize);
-}
-
-void watches_scan_soon(struct node *node)
-{
-    struct watches *all = node->watches;
-    all->scan_ms = min_u64(all->scan_ms, node_now(node) + 1 + all->n / SCANNED_PER_MS);
-    node_wake(node);
-}
-
 void watches_cancel(struct node *node, struct op *op)
 {
-    expire(node, op, OK);
-}
-
-void watches_refuse_all(struct node *node, enum err err)
-{
-    struct op *op, *next;
-    TAILQ_FOREACH_SAFE (op, &node->watches->ops, watch.link, next)
-        expire(node, op, err);
-}
-
-uint64_t watches_deadline(const struct node *node)
-{
-    return TAILQ_EMPTY(&node->watches->ops) ? UINT64_MAX : node->watches->scan_ms;
+    expire(node, op, OK, true);
 }
 
 void watches_fini(struct node *node)
 {
-    watches_scan(node, UINT64_MAX);
     watch_reads_clear(&node->watches->recent_reads);
 }
