@@ -24,7 +24,7 @@
 #include <base/limits.h>
 #include <base/os/memory_limit.h>
 #include <http/grpc.h>
-#include <node/lock_turn.h> /* for op->watch.turn */
+#include <node/lock_turn.h> /* for op->turn */
 #include <raft/raft.h>
 #include <wire/command/command.h>
 #include <wire/command/command_header.h>
@@ -222,11 +222,11 @@ static void name_full_queue(struct call *call)
         call_name_limit(call, "%" PRIu32 "ms in the queue of writes", call->parameters.timeout_ms);
     else if (!is_identified && op->credential.kind != CREDENTIAL_UNCHECKED)
         call_name_limit(call, "%d requests with unknown credentials", AUTH_RECHECKS_MAX);
-    else if (op->type == OP_WATCH && op->watch.turn != NULL && op->watch.turn->err != OK)
+    else if (op->type == OP_LOCK_TURN && op->turn->err != OK)
         call_name_limit(call, "a fair share of %" PRIu64 " bytes for the queues of locks",
                         memory_budget(LOCK_VIEWS_BYTES_MAX));
     /* A waiting write that has had its turn was refused as any other write is. */
-    else if (op->type == OP_WATCH || (op_waits_for_condition(op) && op->write.waited_us == 0))
+    else if (op_waits_for_change(op) || (op_waits_for_condition(op) && op->write.waited_us == 0))
         call_name_limit(call, "%d watches and waiting requests", WATCHES_MAX);
     else if (op_is_write(op) && op->write.cost != NOT_EXPENSIVE)
         call_name_limit(call, "a fair share of %d bytes of expensive writes", expensive_bytes);
@@ -352,7 +352,7 @@ static void confirm_token(struct op *op)
     /* A watch need not have seen the latest state, because it must be able to start during an
      * election.  Set `is_confirmed` anyway, or a change of the user's password would cut the watch
      * off.  The node still checks that the client's user or token exists and has permission. */
-    if (op->type == OP_WATCH)
+    if (op_waits_for_change(op))
         op->credential.is_confirmed = true;
 }
 

@@ -153,7 +153,7 @@ bool call_reserve_op(struct call *call)
     enum api_budget which;
     if (!call->has_client)
         return true;
-    if (op->type == OP_WATCH || op_waits_for_condition(op))
+    if (op_waits_for_change(op) || op_waits_for_condition(op))
         which = BUDGET_WATCHES;
     else if (op_is_write(op))
         which = BUDGET_WRITES;

@@ -37,7 +37,7 @@ static bool can_free(const struct call *call, enum api_budget which, uint64_t cl
         return which == BUDGET_WATCHES ? stream_has_watches(call) : call->reserved[which] > 0;
     const struct op *op = &call->op;
     return call->reserved[which] > 0 &&
-           (op->type == OP_WATCH || op_is_read(op) || op_waits_for_condition(op));
+           (op_waits_for_change(op) || op_is_read(op) || op_waits_for_condition(op));
 }
 
 /* Makes the call end soon.  The call is not freed yet, so it is safe to use this function while

@@ -74,7 +74,7 @@ static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_
     else if (op->type == OP_BACKUP_OPEN || op->type == OP_DEFRAG)
         may_end = call->hung_up;
     else
-        may_end = op_is_read(op) || op->type == OP_WATCH;
+        may_end = op_is_read(op) || op_waits_for_change(op);
     /* The node's thread names the limits of a copying write. */
     if (may_end && why == HTTP_CONNECTION_NEEDED && !call->copying.must_queue)
         call->limit = CONNECTION_LIMIT;

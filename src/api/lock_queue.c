@@ -397,7 +397,7 @@ static void on_turn(struct call *call)
 
 static void submit_turn(struct call *call, void (*finish)(struct call *))
 {
-    call_prepare(call, OP_WATCH)->watch.turn = &((struct lock_waiter *)call->ctx)->turn;
+    call_prepare(call, OP_LOCK_TURN)->turn = &((struct lock_waiter *)call->ctx)->turn;
     call_submit_op(call, finish);
 }
 

@@ -1,6 +1,6 @@
 /* lock_turn.h - asks the node to wait until it is a client's turn to hold a lock.
  *
- * The request's `turn` points to a struct lock_turn.  It needs read access to the lock's prefix.
+ * An OP_LOCK_TURN points to a struct lock_turn.  It needs read access to the lock's prefix.
  * It ends with OK once the client's entry holds the lock or is gone, at its deadline, or when it is
  * cancelled.  It ends with an error if the node or the permission fails.
  *

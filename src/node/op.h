@@ -78,6 +78,7 @@ enum op_type {
     /* Waits for changes to a range of keys, using op->watch.  If the deadline passes first, the
      * request ends with OK and no changes. */
     OP_WATCH,
+    OP_LOCK_TURN, /* Waits for a lock, using op->turn (lock_turn.h). */
     /* Notifies the node that some watches have had their `cancelled` flag set.  The node then finds
      * and ends those watches within milliseconds.  This request itself completes immediately. */
     OP_SCAN_WATCHES,
@@ -519,13 +520,11 @@ struct watch_cursor {
 };
 
 struct watch_op {
-    /* The submitter sets `cursor` and `connection`, or `turn`. */
+    /* The submitter sets `cursor` and `connection`. */
     struct watch_cursor *cursor;
     /* A small number that identifies the client's connection, or 0.  The node tries to complete the
      * watches of one connection together, so that their events can be sent with one write. */
     uint32_t connection;
-    /* If not NULL, the request waits for a lock (lock_turn.h), and needs no `cursor`. */
-    struct lock_turn *turn;
 
     /* The node returns the changes to the watched keys here, oldest first.  Read them with
      * encoded_items_next_change.  The bytes belong to the shared change_page in the next field, so
@@ -729,6 +728,7 @@ struct op {
         struct lease_get_op lease;
         struct lease_list_op leases;
         struct watch_op watch;
+        struct lock_turn *turn;
         struct info_op info;
         struct change_op change;
         struct backup_open_op backup_open;
@@ -756,6 +756,7 @@ struct op {
  *   OP_LEASE_GET            read on each of the lease's keys that it returns
  *   OP_KEEPALIVE            write on all keys of the lease, unless `query_only` is set
  *   OP_WATCH                read on its range, rechecked on completion and when roles change
+ *   OP_LOCK_TURN            the same, on the lock's prefix
  *   OP_AUTH_LIST            AREA_AUTH, unless it lists only the client's own token and roles
  *   OP_WRITE                see below
  *   OP_CHANGE (of members)  AREA_MEMBERS
@@ -816,6 +817,11 @@ static inline bool op_is_write(const struct op *op)
 static inline bool op_waits_for_condition(const struct op *op)
 {
     return op->type == OP_WRITE && op->write.wait_until_ms != 0;
+}
+
+static inline bool op_waits_for_change(const struct op *op)
+{
+    return op->type == OP_WATCH || op->type == OP_LOCK_TURN;
 }
 
 /* Returns true for a keepalive that waits for a majority to confirm the leader. */

@@ -64,10 +64,10 @@ static void dispatch(struct node *node, struct op *op)
         reads_submit(node, op);
         break;
     case OP_WATCH:
-        if (op->watch.turn != NULL)
-            lock_views_submit(node, op);
-        else
-            watches_submit(node, op);
+        watches_submit(node, op);
+        break;
+    case OP_LOCK_TURN:
+        lock_views_submit(node, op);
         break;
     case OP_SCAN_WATCHES:
         parking_scan_soon(node);
@@ -125,7 +125,7 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
     /* A node that is catching up after a restart may lack changes that the client has already seen.
      * So delay a new watch, unless the client accepts stale data.  ACCESS_RECHECK provides the
      * delay: the request waits until the node has caught up, and fails if that takes too long. */
-    if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
+    if (access == ACCESS_GRANTED && op_waits_for_change(op) && catching_up &&
         op->read.consistency != CONSISTENCY_STALE)
         access = ACCESS_RECHECK;
     /* A write with ?wait= blocks until its condition is true, which may take long.  Before that

@@ -23,7 +23,7 @@ static bool is_monitoring(const struct route *route)
 static bool has_left_its_wait(const struct call *call, int status)
 {
     return call->hung_up && status >= 400 &&
-           (call->parameters.wait_ms > 0 || call->op.type == OP_WATCH);
+           (call->parameters.wait_ms > 0 || op_waits_for_change(&call->op));
 }
 
 static enum route_class class_of(const struct call *call, int status)

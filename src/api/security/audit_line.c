@@ -134,9 +134,8 @@ static bool reads_audited_keys(const struct audited_prefixes *audited, struct ca
         if (history->key.size > 0)
             return audited_prefixes_have_key(audited, history->key);
         return audited_prefixes_overlap(audited, history->prefix, history->start, history->end);
-    case OP_WATCH: /* A wait for a lock returns only a place in the queue. */
-        return op->watch.turn == NULL &&
-               audited_prefixes_overlap(audited, slice_of(NULL, 0), op->watch.cursor->lower,
+    case OP_WATCH:
+        return audited_prefixes_overlap(audited, slice_of(NULL, 0), op->watch.cursor->lower,
                                         op->watch.cursor->upper);
     case OP_WRITE:
         return has_audited_operation(audited, call);
@@ -153,6 +152,7 @@ static bool reads_audited_keys(const struct audited_prefixes *audited, struct ca
     case OP_QUOTA_LIST:
     case OP_LEASE_GET:
     case OP_LEASE_LIST:
+    case OP_LOCK_TURN:
     case OP_SCAN_WATCHES:
     case OP_STATUS:
     case OP_INFO:
@@ -474,7 +474,7 @@ static void write_subject(struct audit_line *line, struct call *call)
         audit_bytes(line, "path", http_request_path(call->http));
         return;
     }
-    if (call->http == NULL && op->type == OP_WATCH && op->watch.turn == NULL)
+    if (call->http == NULL && op->type == OP_WATCH)
         write_range(line, op->watch.cursor->lower, op->watch.cursor->upper);
     else if (call->dialect != NULL)
         call->dialect->describe(call, line);

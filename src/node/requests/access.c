@@ -12,7 +12,7 @@
 #include <base/blob.h>
 #include <base/limits.h>
 #include <base/panic.h>
-#include <node/lock_turn.h>
+#include <node/lock_turn.h> /* for op->turn */
 #include <node/replication/cluster_clock.h>
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_auth.h>
@@ -52,7 +52,7 @@ static bool is_trusted(const struct op *op)
 
 static bool needs_identity(const struct op *op)
 {
-    return op->need.identity || areas_of(op) != 0 || op_is_write(op) || op->type == OP_WATCH ||
+    return op->need.identity || areas_of(op) != 0 || op_is_write(op) || op_waits_for_change(op) ||
            (op_is_read(op) && op->type != OP_BARRIER);
 }
 
@@ -100,10 +100,9 @@ static enum err authorize_keys(const struct auth_rights *rights, const struct op
             return OK;
         return authorize_range(rights, lower, upper, missing);
     }
-    if (op->type == OP_WATCH && op->watch.turn != NULL) {
-        const struct lock_turn *turn = op->watch.turn;
-        return authorize_range(rights, turn->prefix, slice_prefix_end(turn->prefix, buf), missing);
-    }
+    if (op->type == OP_LOCK_TURN)
+        return authorize_range(rights, op->turn->prefix, slice_prefix_end(op->turn->prefix, buf),
+                               missing);
     if (op->type == OP_WATCH)
         return authorize_range(rights, op->watch.cursor->lower, op->watch.cursor->upper, missing);
     return OK;
@@ -184,7 +183,7 @@ static bool uses_keys(const struct op *op)
 {
     if (op_is_write(op))
         return command_uses_keys(blob_slice(op->write.command));
-    return op->type == OP_WATCH ||
+    return op_waits_for_change(op) ||
            (op_is_read(op) && op->type != OP_BARRIER && op->type != OP_AUTH_LIST &&
             op->type != OP_QUOTA_LIST && op->type != OP_ENTRIES);
 }
@@ -289,7 +288,7 @@ static bool is_denial_final(struct node *node, const struct op *op)
     if (op->credential.kind == CREDENTIAL_ROOT && !statemachine_is_importing(node->sm))
         return true;
     bool supports_recheck =
-        reads || op_is_write(op) || op->type == OP_WATCH || op->type == OP_CHANGE;
+        reads || op_is_write(op) || op_waits_for_change(op) || op->type == OP_CHANGE;
     return !supports_recheck;
 }
 

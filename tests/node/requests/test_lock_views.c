@@ -74,7 +74,7 @@ static void enter(struct waiter *waiter, uint32_t limit)
                                        .lease = lease,
                                        .limit = limit != 0 ? limit : 1,
                                        .blockers = waiter->blockers };
-    waiter->op = (struct op){ .type = OP_WATCH, .watch.turn = &waiter->turn };
+    waiter->op = (struct op){ .type = OP_LOCK_TURN, .turn = &waiter->turn };
     submit(&waiter->op);
     cluster_run(cluster, 0);
 }

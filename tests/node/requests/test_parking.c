@@ -80,7 +80,7 @@ static struct op request_of(enum kind kind)
                                    .lease = 2,
                                    .limit = 1,
                                    .blockers = &blocker };
-        return (struct op){ .type = OP_WATCH, .watch.turn = &turn };
+        return (struct op){ .type = OP_LOCK_TURN, .turn = &turn };
     }
     if (kind == PAUSE)
         return (struct op){ .type = OP_BARRIER, .barrier.is_pause = true };

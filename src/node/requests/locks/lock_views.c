@@ -474,7 +474,7 @@ void lock_views_run(struct node *node)
 
 static void on_woken(struct node *, struct op *op, enum err err, bool)
 {
-    struct lock_turn *turn = op->watch.turn;
+    struct lock_turn *turn = op->turn;
     /* The entries ahead may have changed since the request was placed. */
     if (turn->entry != NULL && has_reached(turn->view, 0))
         holds_lock(turn->view, turn);
@@ -483,7 +483,7 @@ static void on_woken(struct node *, struct op *op, enum err err, bool)
 
 void lock_views_submit(struct node *node, struct op *op)
 {
-    struct lock_turn *turn = op->watch.turn;
+    struct lock_turn *turn = op->turn;
     struct lock_view *view = turn->view = view_of(node, turn);
     turn->state = TURN_UNKNOWN;
     turn->entry = NULL;

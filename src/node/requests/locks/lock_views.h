@@ -8,7 +8,7 @@
 void lock_views_start(struct node *node);
 /* Call after all parked requests and reads have ended. */
 void lock_views_fini(struct node *node);
-/* Starts a request that has a `turn`. */
+/* Starts an OP_LOCK_TURN. */
 void lock_views_submit(struct node *node, struct op *op);
 /* Brings the views up to date, and ends the requests whose turn has come. */
 void lock_views_run(struct node *node);
