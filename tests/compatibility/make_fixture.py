@@ -85,7 +85,7 @@ class Writer:
         with self.node.client() as db:
             db.compact(self.expected["compacted"])
 
-    def store_result(self, status, method, path, body):
+    def store_result(self, status, method, path, body, author=None):
         """Sends a request with an idempotency key, and records the response that a retry must get."""
         separator = "&" if "?" in path else "?"
         request = [
@@ -94,6 +94,8 @@ class Writer:
             body,
             f"request-{len(self.expected['stored_results'])}",
         ]
+        if author:
+            request.append({"Authorization": f"Bearer {self.expected['tokens'][author]['token']}"})
         response = ask(self.node, *request)
         self.expected["stored_results"].append(
             {"request": request, "status": status, "body": expect_status(response, status)}
@@ -101,7 +103,8 @@ class Writer:
         return response.json()
 
     def store_results_of_keys(self):
-        """One stored result has each kind of step, and one is a failure.  The keys end up as they were."""
+        """One stored result has each kind of step, one is a failure, and one belongs to a team.  The keys end up as
+        they were."""
         steps = [
             {"type": "set", "key": "tmp/a", "value": "1"},
             {"type": "add", "key": "tmp/n", "by": 5, "max": 9},
@@ -113,6 +116,7 @@ class Writer:
         result = self.store_result(200, "POST", "/txn", {"if": [{"key": "app/config", "exists": True}], "then": steps})
         self.expected["history"].append({"revision": result["revision"], "keys": dict(self.keys)})
         self.store_result(412, "PUT", "/kv/app/config?if_revision=0", {"value": "refused"})
+        self.store_result(412, "PUT", "/kv/app/config?if_revision=0", {"value": "refused"}, author="app")
 
     def grant_lease(self):
         lease = self.store_result(201, "POST", "/leases", {"ttl": f"{CENTURY_S}s"})["lease"]
