@@ -98,11 +98,11 @@ AS_IF([test "x$enable_hardening" != xno && test "x$enable_sanitizer" = xno &&
    HOLDFAST_LDFLAGS="$HOLDFAST_LDFLAGS -pie $HOLDFAST_LIB_LDFLAGS"],
   [HOLDFAST_LIB_LDFLAGS=$HOLDFAST_LDFLAGS])
 # The tests start the program thousands of times.  At a fixed address it needs no relocation of the
-# sanitizers' tables, and without gcc's second shared runtime the leak check has less memory to scan.
-# Together this shortens each start and exit by a quarter.
+# sanitizers' tables.  Without gcc's shared runtimes, the leak check has less memory to scan, and each
+# allocation is cheaper.  A program that uses the shared libholdfast needs HOLDFAST_LIB_LDFLAGS instead.
 AS_IF([test "x$enable_sanitizer" = xaddress],
   [HOLDFAST_LDFLAGS="$HOLDFAST_LDFLAGS -no-pie"
-   AC_CHECK_DECL([__clang__], [], [HOLDFAST_LDFLAGS="$HOLDFAST_LDFLAGS -static-libubsan"])])
+   AC_CHECK_DECL([__clang__], [], [HOLDFAST_LDFLAGS="$HOLDFAST_LDFLAGS -static-libasan -static-libubsan"])])
 # musl takes the size of a thread's stack from the program; its default is 128 KiB, glibc's 8 MiB.
 HOLDFAST_LDFLAGS="$HOLDFAST_LDFLAGS -Wl,--as-needed -Wl,-z,stack-size=8388608"
 AC_SUBST([HOLDFAST_CFLAGS])

@@ -112,7 +112,7 @@ class Turns(unittest.TestCase):
             time.sleep(0.02)
 
     def test_a_busy_processor_runs_two_tests_at_a_time(self):
-        self.start("nice", "-n", "19", "sh", "-c", "while :; do :; done")
+        self.start("sh", "-c", "while :; do :; done")
         running = [self.start_test(), self.start_test()]
         for process in running:
             self.await_start(process)
@@ -126,6 +126,14 @@ class Turns(unittest.TestCase):
         wait_for_turn = runpy.run_path(f"{TESTS}/take_turn")["wait_for_turn"]
         wait_for_turn.__globals__.update(take_seat=lambda: False, idle_s=time.monotonic)
         wait_for_turn()
+
+    def test_work_of_a_lower_priority_counts_as_idle(self):
+        idle_s = runpy.run_path(f"{TESTS}/take_turn")["idle_s"]
+        user, nice, system, idle = (seconds * os.sysconf("SC_CLK_TCK") for seconds in (1, 2, 4, 8))
+        idle_s.__globals__.update(PROCESSORS={0}, open=mock.mock_open(read_data=f"cpu0 {user} {nice} {system} {idle}"))
+        for priority, expected in (0, 10), (5, 8):
+            with mock.patch("os.getpriority", return_value=priority):
+                self.assertEqual(idle_s(), expected)
 
 
 if __name__ == "__main__":

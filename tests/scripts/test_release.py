@@ -101,7 +101,9 @@ class Release(unittest.TestCase):
 
     def test_the_groups_together_are_the_gate(self):
         self.assertEqual(self.release("packages", says="not passed yet: chart"), ["kubernetes", "deb"])
-        self.assertEqual(self.release("builds", "tsan", says="not passed yet: ci long conformance.")[-2:], ["clang", "tsan"])
+        self.assertEqual(
+            self.release("builds", "tsan", says="not passed yet: ci long conformance.")[-2:], ["clang", "tsan"]
+        )
         self.assertEqual(self.release("ci", "long", "conformance"), ["ci", "long", "conformance"])
 
     def test_a_pass_of_ci_counts_only_for_the_same_files(self):
