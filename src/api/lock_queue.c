@@ -175,8 +175,8 @@ void lock_queue_clean_up(struct call *call, struct blob *command)
     submit_cleanup(new_cleanup(call->worker), command, call_end);
 }
 
-/* The context is a waiter with the key.  The put can commit after an outage of
- * any length, so the delete is repeated whenever it has used up its time. */
+/* Runs after the pause, and after each delete.  The put can commit after an outage of any length,
+ * so the delete is repeated whenever it has used up its time. */
 static void delete_if_written_once(struct call *cleanup)
 {
     const struct op *op = &cleanup->op;
@@ -198,7 +198,7 @@ void lock_queue_abandon_unconfirmed(struct call *call)
 {
     struct call *cleanup = new_cleanup_of_waiter(call);
     cleanup->parameters.timeout_ms = LOCK_RETRY_GRACE_MS;
-    call_prepare(cleanup, OP_BARRIER)->barrier.is_pause = true;
+    call_prepare(cleanup, OP_PAUSE);
     if (is_ending(call))
         delete_if_written_once(cleanup);
     else

@@ -9,8 +9,8 @@
 #include <wire/command/command_result.h>
 #include <wire/log_record.h>
 
-/* Fails the pending reads, writes and watches if this node may no longer answer them, for example
- * because its data has diverged.  health/serving.c lists those conditions. */
+/* Fails the pending reads, writes and parked requests if this node may no longer answer them, for
+ * example because its data has diverged.  health/serving.c lists those conditions. */
 void events_end_refused_requests(struct node *node);
 /* Notes that this node was removed from the cluster, if the applied state says so. */
 void events_check_removed(struct node *node);

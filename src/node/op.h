@@ -60,7 +60,7 @@ enum op_type {
 
     /* The following types are reads. Each waits until this node's state is as recent as the
      * request's `read` field demands. */
-    OP_BARRIER, /* Only waits, normally for a recent state.  Uses `op->barrier`. */
+    OP_BARRIER, /* Only waits for that state. */
     OP_GET,     /* Reads one key.  Uses the member `get` of struct op. */
     /* Reads a page of keys, or counts the keys.  Its parameters and result are in `op->list`. */
     OP_LIST,
@@ -79,9 +79,10 @@ enum op_type {
      * request ends with OK and no changes. */
     OP_WATCH,
     OP_LOCK_TURN, /* Waits for a lock, using op->turn (lock_turn.h). */
-    /* Notifies the node that some watches have had their `cancelled` flag set.  The node then finds
-     * and ends those watches within milliseconds.  This request itself completes immediately. */
-    OP_SCAN_WATCHES,
+    OP_PAUSE,     /* Waits for its deadline, and then ends with OK. */
+    /* Notifies the node that some parked requests have had their `cancelled` flag set.  The node
+     * then finds and ends those within milliseconds.  This request itself completes immediately. */
+    OP_SCAN_PARKED,
     /* Does no work, and completes immediately.  Like any request, it fills in the structs that
      * op->status, op->cluster and op->stats point to, unless those are NULL. */
     OP_STATUS,
@@ -106,12 +107,13 @@ struct node;
 struct parked {
     struct op *op;
     /* Ends the wait.  `err` is OK after the deadline or a cancellation.  Unless `is_final` is set,
-     * the owner may leave the request parked, and the next scan wakes it again. */
+     * the owner may leave the request parked, and the next scan wakes it again.  An owner with
+     * `on_scan` may always do so. */
     void (*wake)(struct node *node, struct op *op, enum err err, bool is_final);
     /* If not NULL, each scan calls this, and the owner checks a token's permissions there. */
     void (*on_scan)(struct node *node, struct op *op);
-    /* If not 0, an exact deadline in place of op->deadline_ms.  The owner takes the request from
-     * parking_earliest, when it has the capacity to end the wait. */
+    /* If not 0, an exact deadline in place of op->deadline_ms.  Only waiters.c sets it, and takes
+     * the request from parking_earliest when it has the capacity to end the wait. */
     uint64_t until_ms;
     bool needs_leader;    /* Wake with ERR_NO_LEADER if this node seems to be cut off. */
     bool counts_as_watch; /* In WATCHES_MAX and in the statistics. */
@@ -367,12 +369,6 @@ struct read_point {
      * when the state store's counter `pages_fetched` has reached this value. */
     uint64_t awaited_pages;
     uint32_t page_waits; /* How many times the OP_GET has waited for disk pages. */
-};
-
-struct barrier_op {
-    /* If true, the request waits for its deadline instead of a state, and then ends with OK. */
-    bool is_pause;
-    struct parked parked;
 };
 
 struct get_op {
@@ -718,7 +714,6 @@ struct op {
             struct write_op write;
             struct keepalive_op keepalive;
         };
-        struct barrier_op barrier;
         struct get_op get;
         struct list_op list;
         struct history_op history;
@@ -729,6 +724,7 @@ struct op {
         struct lease_list_op leases;
         struct watch_op watch;
         struct lock_turn *turn;
+        struct parked pause;
         struct info_op info;
         struct change_op change;
         struct backup_open_op backup_open;

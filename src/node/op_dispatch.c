@@ -47,11 +47,6 @@ static void dispatch(struct node *node, struct op *op)
             writes_submit(node, op);
         break;
     case OP_BARRIER:
-        if (op->barrier.is_pause)
-            parking_submit_pause(node, op);
-        else
-            reads_submit(node, op);
-        break;
     case OP_GET:
     case OP_LIST:
     case OP_HISTORY:
@@ -69,7 +64,10 @@ static void dispatch(struct node *node, struct op *op)
     case OP_LOCK_TURN:
         lock_views_submit(node, op);
         break;
-    case OP_SCAN_WATCHES:
+    case OP_PAUSE:
+        parking_submit_pause(node, op);
+        break;
+    case OP_SCAN_PARKED:
         parking_scan_soon(node);
         status_complete(node, op);
         break;
@@ -114,7 +112,7 @@ void op_dispatch_on_barrier_passed(struct node *node, struct op *op)
  * pass, because clients need them to learn why other requests fail. */
 static enum err client_refusal(const struct node *node, const struct op *op)
 {
-    if (op->type == OP_STATUS || op->type == OP_INFO || op->type == OP_SCAN_WATCHES)
+    if (op->type == OP_STATUS || op->type == OP_INFO || op->type == OP_SCAN_PARKED)
         return OK;
     return serving_refusal(node, op->type == OP_CHANGE ? GATE_MEMBER_CHANGE : GATE_CLIENT);
 }
@@ -123,8 +121,9 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
 {
     enum access access = access_submit(node, op);
     /* A node that is catching up after a restart may lack changes that the client has already seen.
-     * So delay a new watch, unless the client accepts stale data.  ACCESS_RECHECK provides the
-     * delay: the request waits until the node has caught up, and fails if that takes too long. */
+     * So delay a new watch or wait for a lock, unless the client accepts stale data. ACCESS_RECHECK
+     * provides the delay: the request waits until the node has caught up, and fails if that takes
+     * too long. */
     if (access == ACCESS_GRANTED && op_waits_for_change(op) && catching_up &&
         op->read.consistency != CONSISTENCY_STALE)
         access = ACCESS_RECHECK;

@@ -160,6 +160,7 @@ static const struct node_task TASKS[] = {
      * so each may use half of the processor time that is left in this iteration. */
     { .start = apply_start, .run = apply, .budget_divisor = 2 },
     { .start = watches_start, .run = watches_run, .fini = watches_fini, .budget_divisor = 2 },
+    /* End the parked requests that were cancelled, have timed out, or have lost permission. */
     { .start = parking_start,
       .run = parking_run,
       .deadline = parking_deadline,

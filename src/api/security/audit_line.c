@@ -153,7 +153,8 @@ static bool reads_audited_keys(const struct audited_prefixes *audited, struct ca
     case OP_LEASE_GET:
     case OP_LEASE_LIST:
     case OP_LOCK_TURN:
-    case OP_SCAN_WATCHES:
+    case OP_PAUSE:
+    case OP_SCAN_PARKED:
     case OP_STATUS:
     case OP_INFO:
     case OP_CHANGE:

@@ -190,12 +190,12 @@ void parking_refuse_all(struct node *node, enum err err)
 
 static void end_pause(struct node *node, struct op *op, enum err err, bool)
 {
-    parking_remove(node, &op->barrier.parked);
+    parking_remove(node, &op->pause);
     node_complete(node, op, err);
 }
 
 void parking_submit_pause(struct node *node, struct op *op)
 {
-    op->barrier.parked = (struct parked){ .op = op, .wake = end_pause };
-    parking_add(node, &op->barrier.parked);
+    op->pause = (struct parked){ .op = op, .wake = end_pause };
+    parking_add(node, &op->pause);
 }

@@ -20,8 +20,8 @@ uint64_t parking_deadline(const struct node *node);
 
 /* Parks a request.  Its permission must have been checked just before it is first parked. */
 void parking_add(struct node *node, struct parked *parked);
-/* Like parking_add.  After an error, the node has refused the request, and the owner must end it.
- */
+/* Parks the request, and returns an error if the node cannot keep it.  The owner must then end it,
+ * with parking_remove. */
 enum err parking_admit(struct node *node, struct parked *parked);
 void parking_remove(struct node *node, struct parked *parked);
 /* Returns the request with the earliest `until_ms`, or NULL. */
@@ -29,12 +29,13 @@ struct parked *parking_earliest(const struct node *node);
 /* Returns true once after roles or tokens may have changed. */
 bool parking_take_auth_change(struct node *node, struct parked *parked);
 
-/* These two functions leave out the requests that have `on_scan`. */
+/* Ends the parked requests with `err`, except those with `on_scan`: a waiting write fails through
+ * its watch. */
 void parking_refuse_all(struct node *node, enum err err);
-/* Makes the cancelled requests end within milliseconds. */
+/* Makes the cancelled requests without `on_scan` end within milliseconds. */
 void parking_scan_soon(struct node *node);
 
-/* Starts an OP_BARRIER that has `is_pause`. */
+/* Starts an OP_PAUSE. */
 void parking_submit_pause(struct node *node, struct op *op);
 
 #endif

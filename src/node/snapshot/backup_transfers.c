@@ -32,7 +32,7 @@ enum {
     ABANDONED_MS = 60 * 60 * 1000,
 };
 
-/* Returns the slot of the backup with this number, or NULL if there is none. */
+/* Returns the slot of the backup with this number, or NULL.  Pass 0 to find a free slot. */
 static struct backup_transfer *find_backup(struct snapshot_sender *s, uint64_t number)
 {
     for (int i = 0; i < BACKUPS_MAX; i++)

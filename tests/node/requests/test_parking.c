@@ -83,7 +83,7 @@ static struct op request_of(enum kind kind)
         return (struct op){ .type = OP_LOCK_TURN, .turn = &turn };
     }
     if (kind == PAUSE)
-        return (struct op){ .type = OP_BARRIER, .barrier.is_pause = true };
+        return (struct op){ .type = OP_PAUSE };
     const struct kv_op pop = { KV_POP, SCOPE_PREFIX, .key = slice_text("m/jobs/") };
     struct blob *plain = command_encode_program(&pop, 1);
     struct blob *command = command_encode_must_be_ready(blob_slice(plain), true);

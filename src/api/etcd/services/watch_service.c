@@ -451,7 +451,7 @@ static bool wind_down(struct call *call, struct rpc_error error)
         }
     }
     if (watching->n_awaited > 0 && !call->worker->stopping)
-        call_submit(call_new(call->worker, NULL), OP_SCAN_WATCHES, call_end);
+        call_submit(call_new(call->worker, NULL), OP_SCAN_PARKED, call_end);
     return watching->n_awaited > 0;
 }
 
@@ -723,7 +723,7 @@ static void begin_progress(struct call *call)
         atomic_store_explicit(&watcher->call->op.cancelled, true, memory_order_relaxed);
     }
     if (watching->n_lagging > 0)
-        call_submit(call_new(call->worker, NULL), OP_SCAN_WATCHES, call_end);
+        call_submit(call_new(call->worker, NULL), OP_SCAN_PARKED, call_end);
     stream_wake(call);
 }
 

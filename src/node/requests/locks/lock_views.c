@@ -4,8 +4,8 @@
  * only at the front of the queue, so neither a new waiter nor a release pays for the queue's
  * length.
  *
- * The callbacks here only mark their view as due.  lock_views_run does the work, within its budget
- * of processor time. */
+ * The callback of a view's list or watch only marks the view as due.  lock_views_run does the work,
+ * within its budget of processor time. */
 #include <node/requests/locks/lock_views.h>
 
 #include <auth/auth.h>
