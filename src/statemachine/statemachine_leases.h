@@ -11,6 +11,9 @@
  *     only on disk (lease/own_leases.c).  Its deadline is replicated, and a COMMAND_EXPIRE deletes
  *     the keys whose deadline has come.
  *
+ * A *placeholder* stands in for the unknown lease of an imported key.  It is kept like a granted
+ * lease.
+ *
  * Replicated times are on the *lease clock*.  That is a counter of milliseconds which the log
  * entries advance, so all nodes agree on it. */
 #ifndef STATEMACHINE_STATEMACHINE_LEASES_H
@@ -46,8 +49,8 @@ struct lease {
     /* The number of keys that are bound to the lease.  A large log entry is applied in several
      * steps, and this number can change after each step. */
     uint64_t n_keys;
-    /* The Raft term of the lease's last keepalive, or LEASE_SILENT if there has been none since
-     * `silent_since_ms`.
+    /* The Raft term of the lease's last logged keepalive, or LEASE_SILENT if there has been none
+     * since `silent_since_ms`.
      *
      * Only a lease's first keepalive in each term is logged, so a new leader cannot know when the
      * last keepalive arrived.  In a new term, the state machine therefore resets this field to

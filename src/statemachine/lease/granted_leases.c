@@ -34,8 +34,8 @@ struct stored_lease {
     RB_ENTRY(stored_lease) by_id, by_due, by_renewal, unused;
 };
 
-/* This limit keeps an entry quick to apply.  It affects what the entry does, so all nodes must use
- * the same number, or their states would diverge. */
+/* One log entry restarts at most this many countdowns, and so is quick to apply.  All nodes must
+ * use the same number, or their states would diverge. */
 enum { COUNTDOWNS_PER_ENTRY = 4096 };
 
 static int compare_ids(const struct stored_lease *a, const struct stored_lease *b)

@@ -35,8 +35,7 @@ struct leases {
     uint64_t conversion_cursor;
 };
 
-/* For a lease in memory, which is never an own lease.  Placeholders share the flag of own leases.
- */
+/* `lease` must be in memory.  Own leases never are, so an implicit lease is a placeholder. */
 static inline bool lease_is_placeholder(const struct lease *lease)
 {
     return lease->info.is_implicit;

@@ -12,7 +12,7 @@
 struct directory_scan {
     /* Whether each of these exists: the file LOCK, the log's data file, the state's data file. */
     bool lock, log, state;
-    bool log_folder, state_folder; /* Whether the names `log` and `state` exist, even if empty. */
+    bool log_folder, state_folder; /* Whether entries named `log` and `state` exist. */
     /* Whether the temporary folders `creating`, `state.old` and `snapshot.incoming` exist. */
     bool creating, old_state, incoming;
     bool restoring; /* True if the marker file of an unfinished restore exists. */

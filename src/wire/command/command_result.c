@@ -337,7 +337,8 @@ enum err result_decode(struct slice bytes, struct kv_result *results, struct com
         out->n = n_or_failed_op;
         return read_op_results(&reader, n_or_failed_op, results) ? OK : ERR_CORRUPT;
     }
-    /* A result that says "no disk space" is never sent or stored: the leader repeats that write. */
+    /* Both errors have one code.  In a result it means the quota, because the leader proposes a
+     * write again if it has lacked disk space. */
     if (out->err == ERR_NO_SPACE)
         out->err = ERR_CLUSTER_QUOTA;
     out->failed_op = n_or_failed_op;
