@@ -115,6 +115,12 @@ class Release(unittest.TestCase):
         self.commit("docs/other.md")
         self.assertIn("ci", self.release())
 
+    def test_ci_gets_no_second_attempt_with_the_same_files(self):
+        self.release("ci", FAILS="ci", says="ci FAILED")
+        self.assertEqual(self.release("ci", says="ci has failed with these files"), [])
+        self.commit("tests/test_repaired.py")
+        self.assertEqual(self.release("ci", says="ci passed"), ["ci"])
+
     @unittest.skipUnless(CAN_PACK, "Node.js 26 or python3-wheel-whl is not installed")
     def test_the_libraries_are_packed(self):
         shutil.copy(TOP / "scripts/pack-clients", self.top / "scripts")
