@@ -427,7 +427,7 @@ const struct flag options_table[] = {
       "as leader, replace or remove a member that has been down for this long; 0 is never",
       flag_duration, AT(remove_dead_after_ms), .fallback = "0", .max = 365ULL * 24 * HOUR_MS,
       .groups = OPTION_LIVE },
-    { "min-voters", "N", "the number of voters, a witness included, that --remove-dead-after keeps",
+    { "min-voters", "N", "--remove-dead-after leaves at least this many voters; a witness counts",
       flag_count, AT(min_voters), .fallback = "3", .min = 1, .max = VOTERS_MAX,
       .groups = OPTION_LIVE },
     { "snapshot-rate", "SIZE", "maximum bytes per second for sending snapshots; 0 is unlimited",

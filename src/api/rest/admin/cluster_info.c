@@ -2,8 +2,7 @@
  * /cluster/members for clients, and /raft/whois for other nodes.
  *
  * Only the leader knows each member's progress and health, so the first two ask the leader.  If it
- * does not reply within a second, they answer with what this node knows, and "from_leader" is
- * false. */
+ * does not reply in time, they answer with what this node knows, and "from_leader" is false. */
 #include <api/call.h>
 #include <api/monitoring/member_lag.h>
 #include <api/monitoring/node_info.h>
