@@ -58,7 +58,7 @@ RB_GENERATE_PRIVATE(open_keepalives, remote, by_request, compare_requests)
 
 void forwarded_start(struct node *node)
 {
-    node->open_keepalives = memory_new(sizeof *node->open_keepalives);
+    node->open_keepalives = node_alloc(node, sizeof *node->open_keepalives);
 }
 
 static struct remote *remote_new(struct node *node, raft_id from, uint64_t request,

@@ -124,49 +124,14 @@ static enum err boot_stores(struct node *node, struct error_text *why)
     return err;
 }
 
-/* Frees the node and each module's struct.  A module that has not started has a NULL pointer in
- * `node`.  Whatever those structs own has already been freed by the modules' `fini` functions. */
+/* Frees a node, even one whose modules have not started. */
 static void free_memory(struct node *node)
 {
-    free(node->applying);
-    free(node->backup_end);
-    free(node->charge_limit);
-    cluster_clock_stop(node);
-    free(node->compaction);
-    free(node->core);
-    free(node->defrag);
-    free(node->digests);
-    free(node->expiry);
-    free(node->fetch);
-    free(node->latency);
-    free(node->leadership);
-    free(node->lease_clock);
-    free(node->log_writer);
-    free(node->open_keepalives);
-    free(node->outbox);
-    free(node->parking);
-    free(node->probation);
-    free(node->reports);
-    free(node->promise);
-    free(node->promotion);
-    free(node->reads);
-    free(node->repair);
-    free(node->retention);
-    free(node->scrub);
-    free(node->sender);
-    free(node->serving);
-    free(node->space);
-    free(node->split);
-    free(node->survivors);
-    free(node->waiters);
-    free(node->lock_views);
-    free(node->watches);
-    free(node->writes);
-
     configs_fini(node);
     statemachine_free(node->sm);
-    free(node->raft);
-    free(node->peers);
+    for (size_t i = 0; i < node->n_allocations; i++)
+        free(node->allocations[i]);
+    free(node->allocations);
     free(node);
 }
 
@@ -184,7 +149,7 @@ enum err node_new(const struct node_config *config, const struct node_host *host
     node->modes.stateless = state->damaged;
     node->snapshots = snapshots;
     node->network = network;
-    node->peers = memory_new_array(PEERS_MAX, sizeof *node->peers);
+    node->peers = node_alloc(node, PEERS_MAX * sizeof *node->peers);
     node->on_update = events_on_update;
     node->complete = status_complete;
     node->on_barrier_passed = op_dispatch_on_barrier_passed;
@@ -217,6 +182,7 @@ void node_free(struct node *node)
     op_dispatch_expire(node, EXPIRE_ALL);
     parking_refuse_all(node, ERR_SHUTTING_DOWN);
     tasks_fini(node);
+    cluster_clock_stop(node); /* The tasks read the clock while they complete their requests. */
     free_memory(node);
 }
 

@@ -12,7 +12,6 @@
 #include <node/apply/apply_log.h>
 
 #include <base/arithmetic.h>
-#include <base/blob.h>
 #include <base/err.h>
 #include <base/histogram.h>
 #include <base/log.h>
@@ -108,7 +107,7 @@ void apply_start(struct node *node)
     publish_auth(node);
     node->apply_lacks_space = false;
     if (node->applying == NULL)
-        node->applying = memory_new(sizeof *node->applying);
+        node->applying = node_alloc(node, sizeof *node->applying);
     publish_identities(node);
     /* The demands outlast the installation of a snapshot. */
     *node->applying = (struct applying){ .demanded_index = node->applying->demanded_index,

@@ -2,7 +2,6 @@
 #include <node/health/backup_end.h>
 
 #include <base/arithmetic.h>
-#include <base/blob.h>
 #include <base/err.h>
 #include <node/log/log_writer.h>
 #include <storage/meta_table.h>
@@ -22,7 +21,7 @@ struct backup_end {
 
 void backup_end_start(struct node *node)
 {
-    struct backup_end *backup = node->backup_end = memory_new(sizeof *backup);
+    struct backup_end *backup = node->backup_end = node_alloc(node, sizeof *backup);
     char text[META_TEXT_MAX];
     struct raft_position end;
     uint64_t cluster, time_ms = 0; /* Release 0.3.0 wrote no time. */

@@ -92,7 +92,7 @@ static uint32_t best_sample(const struct timings *samples)
 
 void reports_start(struct node *node)
 {
-    node->reports = memory_new(sizeof *node->reports);
+    node->reports = node_alloc(node, sizeof *node->reports);
     node->reports->started_us = node_now_us(node);
 }
 

@@ -16,7 +16,6 @@
 #include <node/health/latency.h>
 
 #include <base/arithmetic.h>
-#include <base/blob.h>
 #include <base/log.h>
 #include <node/log/log_writer.h>
 #include <node/replication/raft_core.h>
@@ -82,7 +81,7 @@ struct latency {
 
 void latency_start(struct node *node)
 {
-    node->latency = memory_new(sizeof *node->latency);
+    node->latency = node_alloc(node, sizeof *node->latency);
 }
 
 /* Returns the time within which a majority of the voters responds, capped at `limit_ms`.  The array

@@ -10,7 +10,6 @@
 #include <node/health/leadership.h>
 
 #include <base/arithmetic.h>
-#include <base/blob.h>
 #include <base/log.h>
 #include <node/apply/flush_policy.h>
 #include <node/health/health_reports.h>
@@ -89,7 +88,7 @@ struct leadership {
 
 void leadership_start(struct node *node)
 {
-    node->leadership = memory_new(sizeof *node->leadership);
+    node->leadership = node_alloc(node, sizeof *node->leadership);
 }
 
 /* ---- choosing the successor */

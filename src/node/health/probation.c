@@ -13,7 +13,6 @@
 #include <node/health/probation.h>
 
 #include <base/arithmetic.h>
-#include <base/blob.h>
 #include <node/health/diagnosis.h>
 #include <node/health/latency.h>
 #include <node/log/leader_promise.h>
@@ -35,7 +34,7 @@ struct probation {
 
 void probation_start(struct node *node)
 {
-    node->probation = memory_new(sizeof *node->probation);
+    node->probation = node_alloc(node, sizeof *node->probation);
 }
 
 void probation_require_space(struct node *node, uint64_t free_bytes)

@@ -23,7 +23,6 @@
  * caught up with the leader. */
 #include <node/health/repair.h>
 
-#include <base/blob.h>
 #include <base/log.h>
 #include <base/panic.h>
 #include <base/slice.h>
@@ -171,8 +170,7 @@ static bool read_progress(struct repair *repair, const char *text)
 enum err repair_boot(struct node *node, struct error_text *why)
 {
     char text[META_TEXT_MAX];
-    struct repair *repair = memory_new(sizeof *repair);
-    node->repair = repair;
+    struct repair *repair = node->repair = node_alloc(node, sizeof *repair);
     if (get_row(node, REPAIRS_ROW, text) && !read_progress(repair, text)) {
         error_text_set(why, "the row `repairs` of the log is damaged; " DAMAGE_ADVICE);
         return ERR_CORRUPT;

@@ -5,7 +5,6 @@
 #include <node/health/scrub_schedule.h>
 
 #include <base/arithmetic.h>
-#include <base/blob.h>
 #include <base/err.h>
 #include <base/log.h>
 #include <node/shared/modes.h>
@@ -37,7 +36,7 @@ struct scrub {
 
 void scrub_start(struct node *node)
 {
-    node->scrub = memory_new(sizeof *node->scrub);
+    node->scrub = node_alloc(node, sizeof *node->scrub);
     node->scrub->since_ms = node_now(node);
     node->scrub->wait_max_ms = FIRST_AFTER_MS + node->config.seed % FIRST_AFTER_MS;
 }

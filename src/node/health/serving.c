@@ -6,7 +6,6 @@
 #include <node/health/serving.h>
 
 #include <base/arithmetic.h>
-#include <base/blob.h>
 #include <node/health/repair.h>
 #include <node/shared/modes.h>
 #include <node/shared/timeouts.h>
@@ -180,7 +179,7 @@ static bool has_own_fault(const struct node *node)
 
 void serving_start(struct node *node)
 {
-    node->serving = memory_new(sizeof *node->serving);
+    node->serving = node_alloc(node, sizeof *node->serving);
 }
 
 void serving_tick(struct node *node)

@@ -18,7 +18,6 @@
  * leader keeps asking, so that a returning member can break the tie. */
 #include <node/identity/digest_check.h>
 
-#include <base/blob.h>
 #include <base/log.h>
 #include <node/shared/configs.h>
 #include <node/shared/modes.h>
@@ -477,7 +476,7 @@ bool digest_run(struct node *node, uint64_t now_ms)
 void digest_start(struct node *node)
 {
     if (node->digests == NULL)
-        node->digests = memory_new(sizeof *node->digests);
+        node->digests = node_alloc(node, sizeof *node->digests);
     struct digests *d = node->digests;
     raft_index index = statemachine_applied(node->sm);
     memset(d->newest, 0, sizeof d->newest);

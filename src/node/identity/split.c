@@ -2,7 +2,6 @@
 #include <node/identity/split.h>
 
 #include <base/arithmetic.h>
-#include <base/blob.h>
 #include <base/err.h>
 #include <base/limits.h>
 #include <base/log.h>
@@ -270,7 +269,7 @@ void split_run(struct node *node)
 
 void split_start(struct node *node)
 {
-    struct split *split = node->split = memory_new(sizeof *split);
+    struct split *split = node->split = node_alloc(node, sizeof *split);
     char text[META_TEXT_MAX];
     split->counting_from_ms = node_now(node);
     split->newer_last_heard_us = node_now_us(node);

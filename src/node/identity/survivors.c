@@ -2,7 +2,6 @@
  * those store the report for the operator. */
 #include <node/identity/survivors.h>
 
-#include <base/blob.h>
 #include <base/limits.h>
 #include <node/shared/configs.h>
 #include <node/shared/peers.h>
@@ -104,7 +103,7 @@ static bool is_this_node(const struct node *node, const struct survivor *survivo
 void node_note_survivor(struct node *node, const struct survivor *survivor)
 {
     if (node->survivors == NULL)
-        node->survivors = memory_new(sizeof *node->survivors);
+        node->survivors = node_alloc(node, sizeof *node->survivors);
     struct survivors *all = node->survivors;
     uint32_t i = 0;
     while (i < all->n && strcmp(all->reports[i].survivor.raft_addr, survivor->raft_addr) != 0)

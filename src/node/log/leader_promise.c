@@ -5,7 +5,6 @@
  * promise, and lowers the stored value only after the old promises have expired. */
 #include <node/log/leader_promise.h>
 
-#include <base/blob.h>
 #include <base/err.h>
 #include <node/log/log_writer.h>
 #include <storage/meta_table.h>
@@ -26,7 +25,7 @@ struct promise {
 void promise_start(struct node *node)
 {
     char text[META_TEXT_MAX];
-    node->promise = memory_new(sizeof *node->promise);
+    node->promise = node_alloc(node, sizeof *node->promise);
     node->promise->started_ms = node_now(node);
     if (node->log->ops->meta_get(node->log, ROW, text) == OK)
         node->promise->longest_ms = (uint32_t)strtoul(text, NULL, 10);

@@ -117,7 +117,7 @@ static void tail_trim(struct tail *tail, raft_index last_droppable)
 
 void log_writer_start(struct node *node, const struct log_boot *log)
 {
-    node->log_writer = memory_new(sizeof *node->log_writer);
+    node->log_writer = node_alloc(node, sizeof *node->log_writer);
     node->durable = log->last;
     struct tail *tail = &node->log_writer->tail;
     *tail = (struct tail){ .capacity = 1024, .first = log->last + 1 };

@@ -7,7 +7,6 @@
  *      member A, one change both promotes D and removes A. */
 #include <node/membership/learner_promotion.h>
 
-#include <base/blob.h>
 #include <base/err.h>
 #include <base/log.h>
 #include <node/health/member_health.h>
@@ -41,7 +40,7 @@ struct promotion {
 
 void promotion_start(struct node *node)
 {
-    node->promotion = memory_new(sizeof *node->promotion);
+    node->promotion = node_alloc(node, sizeof *node->promotion);
 }
 
 static bool has_quorum(struct node *node, struct plan *plan, uint64_t now_ms)

@@ -469,7 +469,7 @@ void cluster_clock_on_new_state(struct node *node)
 void cluster_clock_start(struct node *node)
 {
     char text[META_TEXT_MAX];
-    struct cluster_clock *clock = node->cluster_clock = memory_new(sizeof *clock);
+    struct cluster_clock *clock = node->cluster_clock = node_alloc(node, sizeof *clock);
     if (node->log->ops->meta_get(node->log, DOUBTED_TERM_ROW, text) == OK)
         clock->doubted_term = clock->saved_doubted_term = strtoull(text, NULL, 10);
     cluster_clock_on_new_state(node);
@@ -477,7 +477,5 @@ void cluster_clock_start(struct node *node)
 
 void cluster_clock_stop(struct node *node)
 {
-    if (node->cluster_clock != NULL)
-        free(node->cluster_clock->logged);
-    free(node->cluster_clock);
+    free(node->cluster_clock->logged);
 }

@@ -2,7 +2,6 @@
 #include <node/replication/lease_clock.h>
 
 #include <base/arithmetic.h>
-#include <base/blob.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine_leases.h>
 
@@ -18,7 +17,7 @@ struct lease_clock {
 
 void lease_clock_start(struct node *node)
 {
-    node->lease_clock = memory_new(sizeof *node->lease_clock);
+    node->lease_clock = node_alloc(node, sizeof *node->lease_clock);
     lease_clock_on_new_state(node);
 }
 

@@ -6,7 +6,6 @@
  * part of the range is sent, peer->resend_after records that, and the core sends the rest later. */
 #include <node/replication/outbox.h>
 
-#include <base/blob.h>
 #include <base/panic.h>
 #include <base/slice.h>
 #include <node/log/leader_promise.h>
@@ -38,7 +37,7 @@ struct outbox {
 
 void outbox_start(struct node *node)
 {
-    node->outbox = memory_new(sizeof *node->outbox);
+    node->outbox = node_alloc(node, sizeof *node->outbox);
 }
 
 /* ---- sending the entries of an append message */

@@ -51,9 +51,9 @@ void core_start(struct node *node, const struct raft_config *config, struct raft
 {
     if (config->witness)
         boot->mark = load_mark(node);
-    node->core = memory_new(sizeof *node->core);
+    node->core = node_alloc(node, sizeof *node->core);
     lease_clock_start(node);
-    node->raft = memory_new(raft_size());
+    node->raft = node_alloc(node, raft_size());
     raft_init(node->raft, config, boot, node_now(node));
     node->term = boot->term;
     node->boot_term = boot->term;

@@ -4,7 +4,6 @@
 
 #include <auth/auth.h>
 #include <base/arithmetic.h>
-#include <base/blob.h>
 #include <base/limits.h>
 #include <base/rb_tree.h>
 #include <node/health/serving.h>
@@ -48,7 +47,7 @@ RB_GENERATE_PRIVATE(parked_by_time, parked, by_time, compare_times)
 
 void parking_start(struct node *node)
 {
-    node->parking = memory_new(sizeof *node->parking);
+    node->parking = node_alloc(node, sizeof *node->parking);
     TAILQ_INIT(&node->parking->plain.requests);
     TAILQ_INIT(&node->parking->paced.requests);
 }

@@ -337,7 +337,7 @@ enum err configs_boot(struct node *node, raft_index first, raft_index last, stru
 {
     struct config_at base;
     raft_index applied = statemachine_applied(node->sm);
-    node->configs = memory_new(sizeof *node->configs);
+    node->configs = node_alloc(node, sizeof *node->configs);
     /* A node that has lost its state starts with no configuration, and gets one with a snapshot. It
      * must not use the cluster's initial configuration, which may be long obsolete. */
     if (node->modes.stateless) {
@@ -393,5 +393,4 @@ void configs_fini(struct node *node)
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
         blob_unref(node->configs->announcements[i]);
     free(node->configs->at);
-    free(node->configs);
 }

@@ -23,6 +23,7 @@
 #define NODE_SHARED_NODE_PRIVATE_H
 
 #include <base/arithmetic.h>
+#include <base/blob.h>
 #include <base/err.h>
 #include <node/node.h>
 #include <node/op.h>
@@ -218,7 +219,7 @@ struct node {
      * every entry that was committed when the request arrived. */
     void (*on_barrier_passed)(struct node *node, struct op *op);
 
-    /* ---- the private state of each module, which node.c frees */
+    /* ---- the private state of each module, from node_alloc */
 
     struct core *core;
     struct log_writer *log_writer;
@@ -256,8 +257,18 @@ struct node {
     struct split *split;
     struct survivors *survivors;
 
+    void **allocations; /* What node_alloc has returned. */
+    size_t n_allocations;
+
     struct node_stats stats;
 };
+
+/* Returns zeroed memory that is freed with the node, after the modules' `fini` functions. */
+static inline void *node_alloc(struct node *node, size_t size)
+{
+    node->allocations = memory_grow(node->allocations, node->n_allocations + 1, sizeof(void *));
+    return node->allocations[node->n_allocations++] = memory_new(size);
+}
 
 static inline bool node_is_witness(const struct node *node)
 {

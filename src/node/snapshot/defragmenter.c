@@ -11,7 +11,6 @@
  *      unflushed changes. */
 #include <node/snapshot/defragmenter.h>
 
-#include <base/blob.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/log.h>
@@ -93,7 +92,7 @@ struct defrag {
 
 void defrag_start(struct node *node)
 {
-    node->defrag = memory_new(sizeof *node->defrag);
+    node->defrag = node_alloc(node, sizeof *node->defrag);
     TAILQ_INIT(&node->defrag->running);
     TAILQ_INIT(&node->defrag->waiting);
 }

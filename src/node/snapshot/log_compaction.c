@@ -14,7 +14,6 @@
 #include <node/snapshot/log_compaction.h>
 
 #include <base/arithmetic.h>
-#include <base/blob.h>
 #include <base/panic.h>
 #include <node/log/log_writer.h>
 #include <node/replication/raft_core.h>
@@ -58,7 +57,7 @@ struct compaction {
 void compact_start(struct node *node, raft_index base)
 {
     if (node->compaction == NULL)
-        node->compaction = memory_new(sizeof *node->compaction);
+        node->compaction = node_alloc(node, sizeof *node->compaction);
     *node->compaction = (struct compaction){ .goal = base, .base = base };
 }
 

@@ -124,7 +124,7 @@ struct fetch {
 
 void fetch_start(struct node *node)
 {
-    node->fetch = memory_new(sizeof *node->fetch);
+    node->fetch = node_alloc(node, sizeof *node->fetch);
 }
 
 /* Converts `n` election timeouts to milliseconds.  The result is larger if Raft has measured a slow

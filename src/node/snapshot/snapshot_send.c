@@ -20,7 +20,7 @@ enum { IDLE_CHECKS = 8 };
 
 void sender_start(struct node *node)
 {
-    node->sender = memory_new(sizeof *node->sender);
+    node->sender = node_alloc(node, sizeof *node->sender);
 }
 
 void sender_drop_unused(struct node *node)

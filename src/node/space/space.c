@@ -8,7 +8,6 @@
 #include <node/space/space.h>
 
 #include <base/arithmetic.h>
-#include <base/blob.h>
 #include <node/shared/modes.h>
 #include <node/space/space_alarm.h>
 #include <node/space/space_budget.h>
@@ -308,7 +307,7 @@ bool space_accepts_entries(struct node *node, const struct record *records,
 void space_start(struct node *node)
 {
     if (node->space == NULL)
-        node->space = memory_new(sizeof *node->space);
+        node->space = node_alloc(node, sizeof *node->space);
     space_alarm_on_new_state(&node->space->alarm);
     node->space->measured_charged = statemachine_account(node->sm).charged;
     space_sample_now(node);

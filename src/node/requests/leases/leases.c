@@ -342,13 +342,12 @@ struct expiry {
 
 void leases_start(struct node *node)
 {
-    node->expiry = memory_new(sizeof *node->expiry);
+    node->expiry = node_alloc(node, sizeof *node->expiry);
 }
 
 void leases_stop(struct node *node)
 {
-    if (node->expiry != NULL)
-        expiry_backlog_clear(&node->expiry->backlog);
+    expiry_backlog_clear(&node->expiry->backlog);
 }
 
 /* Returns true if lease expiry is suspended, because this node is applying a slow entry or has just

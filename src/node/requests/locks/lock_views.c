@@ -503,7 +503,7 @@ void lock_views_submit(struct node *node, struct op *op)
 
 void lock_views_start(struct node *node)
 {
-    node->lock_views = memory_new(sizeof *node->lock_views);
+    node->lock_views = node_alloc(node, sizeof *node->lock_views);
     TAILQ_INIT(&node->lock_views->due);
 }
 

@@ -20,7 +20,6 @@
 
 #include <auth/auth.h>
 #include <base/arithmetic.h>
-#include <base/blob.h>
 #include <base/limits.h>
 #include <node/apply/apply_log.h>
 #include <node/fair_queue.h>
@@ -105,7 +104,7 @@ struct reads {
 
 void reads_start(struct node *node)
 {
-    struct reads *r = node->reads = memory_new(sizeof *r);
+    struct reads *r = node->reads = node_alloc(node, sizeof *r);
     node->catch_up_index = UINT64_MAX;
     TAILQ_INIT(&r->asking);
     TAILQ_INIT(&r->applying);

@@ -154,7 +154,7 @@ RB_GENERATE_PRIVATE(queue_tree, wait_queue, by_condition, compare_queues)
 
 void waiters_start(struct node *node)
 {
-    struct waiters *all = node->waiters = memory_new(sizeof *node->waiters);
+    struct waiters *all = node->waiters = node_alloc(node, sizeof *node->waiters);
     TAILQ_INIT(&all->arrived);
     TAILQ_INIT(&all->due);
     TAILQ_INIT(&all->holding);

@@ -92,7 +92,7 @@ struct watches {
 
 void watches_start(struct node *node)
 {
-    struct watches *all = node->watches = memory_new(sizeof *node->watches);
+    struct watches *all = node->watches = node_alloc(node, sizeof *node->watches);
     TAILQ_INIT(&all->changed);
     fair_queue_init(&all->submitted);
     fair_queue_init(&all->behind);

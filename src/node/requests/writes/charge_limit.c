@@ -50,7 +50,7 @@ struct charge_limit {
 
 void charge_limit_start(struct node *node)
 {
-    node->charge_limit = memory_new(sizeof *node->charge_limit);
+    node->charge_limit = node_alloc(node, sizeof *node->charge_limit);
 }
 
 /* ---- facts */

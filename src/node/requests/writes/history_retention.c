@@ -12,7 +12,6 @@
 #include <node/requests/writes/history_retention.h>
 
 #include <base/arithmetic.h>
-#include <base/blob.h>
 #include <base/err.h>
 #include <base/log.h>
 #include <node/apply/apply_log.h>
@@ -113,7 +112,7 @@ struct retention {
 
 void retention_start(struct node *node)
 {
-    node->retention = memory_new(sizeof *node->retention);
+    node->retention = node_alloc(node, sizeof *node->retention);
     node->retention->oldest_held[0] = node->retention->oldest_held[1] = UINT64_MAX;
 }
 

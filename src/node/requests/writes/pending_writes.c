@@ -15,7 +15,7 @@
 
 void writes_start(struct node *node)
 {
-    struct writes *w = node->writes = memory_new(sizeof *w);
+    struct writes *w = node->writes = node_alloc(node, sizeof *w);
     for (int i = 0; i < QUEUES; i++)
         TAILQ_INIT(&w->queues[i]);
     for (int i = 0; i < NOT_EXPENSIVE; i++) {
