@@ -126,12 +126,6 @@ static bool reaches_majority(const struct node *node, raft_id id)
     return raft_majority_bound(node->raft, health) < HEALTH_HUNG;
 }
 
-static bool is_voter_in(const struct configuration *configuration, raft_id id)
-{
-    int slot = configuration_slot(configuration, id);
-    return slot >= 0 && configuration->members.at[slot].voter;
-}
-
 static bool is_eligible(const struct node *node, const struct yield *yield, raft_id id)
 {
     const struct peer *peer = peers_find(node, id);
@@ -139,7 +133,7 @@ static bool is_eligible(const struct node *node, const struct yield *yield, raft
         return false;
     if (yield->id != 0 && yield->id != id)
         return false;
-    if (yield->voter_in != NULL && !is_voter_in(yield->voter_in, id))
+    if (yield->voter_in != NULL && !configs_has_new_voter(yield->voter_in, id))
         return false;
     if (yield->reason == YIELD_PRIORITY && !is_preferred(node, peer))
         return false;

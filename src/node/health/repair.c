@@ -81,9 +81,7 @@ static void peer_key(char key[META_KEY_MAX], uint32_t i)
 
 static void add_member(struct node *node, raft_id id, const char *raft_addr)
 {
-    struct peer *peer = peers_find(node, id);
-    if (peer == NULL)
-        peer = peers_add(node, id, raft_addr);
+    struct peer *peer = peers_add(node, id, raft_addr);
     if (peer == NULL)
         return;
     peers_set_address(node, peer, raft_addr);

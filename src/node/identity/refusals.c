@@ -63,17 +63,14 @@ static bool counts_as_voter(const struct node *node, const struct peer *peer)
     /* In a joint configuration, `voter` describes the new configuration.  Ignore the old voters:
      * the membership change may have finished without this node's knowledge, and then the new
      * voters alone make up the cluster. */
-    const struct configuration *current = configs_current(node);
-    int slot = configuration_slot(current, peer->id);
-    return slot >= 0 && current->members.at[slot].voter;
+    return configs_has_new_voter(configs_current(node), peer->id);
 }
 
 /* Returns true if a majority of the voters that this node knows has recently rejected it. */
 static bool is_refused_by_known_majority(const struct node *node)
 {
-    const struct configuration *current = configs_current(node);
-    int self = configuration_slot(current, node->config.identity.id);
-    bool is_voter = node->modes.stateless || (self >= 0 && current->members.at[self].voter);
+    raft_id self = node->config.identity.id;
+    bool is_voter = node->modes.stateless || configs_has_new_voter(configs_current(node), self);
     uint32_t voters = is_voter ? 1 : 0;
     uint32_t refusing = 0;
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++) {

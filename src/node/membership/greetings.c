@@ -21,11 +21,9 @@ void node_member_moved(struct node *node, raft_id id, const char *raft_addr)
 
 void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr)
 {
-    const struct peer *peer = peers_find(node, id);
     if (id == 0 || id == node->config.identity.id)
         return;
-    if (peer == NULL)
-        peer = peers_add(node, id, raft_addr);
+    const struct peer *peer = peers_add(node, id, raft_addr);
     if (peer != NULL && !peer->member)
         peers_greet(node, id);
 }

@@ -83,13 +83,6 @@ static enum err check_majority(const struct node *node, struct plan *plan,
         health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND));
 }
 
-/* Like check_majority for the voters of `plan->to`, but requires no stored log entry. */
-static enum err check_health_of_majority(const struct node *node, struct plan *plan,
-                                         enum health worst)
-{
-    return check_majority(node, plan, &plan->to, worst, 0);
-}
-
 /* A member with a broken disk may still answer heartbeats, but cannot acknowledge the no-op,
  * because that takes a disk write. */
 void plan_append_noop(struct node *node, raft_index test_index)
@@ -116,8 +109,9 @@ enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index test
     enum health majority_health = health_of_majority(node, &current->members);
     if (majority_health > health_limit)
         health_limit = majority_health;
-    /* Check the health first, so that a change that fails this check appends nothing to the log. */
-    enum err err = check_health_of_majority(node, plan, health_limit);
+    /* Check the health first, with no test entry, so that a change that fails this check appends
+     * nothing to the log. */
+    enum err err = check_majority(node, plan, &plan->to, health_limit, 0);
     if (err != OK)
         return err;
     /* Then test the voters' disks: append a no-op entry, and require that a majority has stored

@@ -72,6 +72,12 @@ uint16_t configs_first_version(const struct node *node)
     return (uint16_t)version;
 }
 
+bool configs_has_new_voter(const struct configuration *configuration, raft_id id)
+{
+    int slot = configuration_slot(configuration, id);
+    return slot >= 0 && configuration->members.at[slot].voter;
+}
+
 bool configs_is_voter(const struct node *node, raft_id id)
 {
     const struct raft_members *members = &configs_current(node)->members;
@@ -138,9 +144,7 @@ static void add_member_peers(struct node *node, const struct configuration *conf
         raft_id id = configuration->members.at[i].id;
         if (id == node->config.identity.id)
             continue;
-        struct peer *peer = peers_find(node, id);
-        if (peer == NULL)
-            peer = peers_add(node, id, configuration->raft_addr[i]);
+        struct peer *peer = peers_add(node, id, configuration->raft_addr[i]);
         if (peer == NULL)
             continue;
         if (!peer->member && !peer->moved && peer->raft_addr[0] == '\0')

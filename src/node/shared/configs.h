@@ -64,6 +64,8 @@ bool configs_is_leaving(const struct node *node);
 /* Whether the applied configuration, or any later one in the log, lists the node `id`. */
 bool configs_is_recent_member(const struct node *node, raft_id id);
 bool configs_is_voter(const struct node *node, raft_id id);
+/* Like configs_is_voter, but ignores the old voters of a joint configuration. */
+bool configs_has_new_voter(const struct configuration *configuration, raft_id id);
 /* Whether this node is the only voter that stores data. */
 bool configs_is_sole_voter(const struct node *node);
 /* Looks for the name and addresses that the member `id` has announced, in the log entries that were

@@ -4,8 +4,8 @@
 #include <node/shared/peers.h>
 
 #include <base/arithmetic.h>
+#include <base/encoding/text.h>
 #include <base/log.h>
-#include <base/slice.h>
 #include <statemachine/statemachine_members.h>
 #include <wire/cluster_version.h>
 #include <wire/command/command.h>
@@ -60,9 +60,10 @@ static bool evict_if_full(struct node *node)
 
 struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr)
 {
-    if (!evict_if_full(node))
-        return NULL;
-    struct peer *peer = &node->peers[node->n_peers++];
+    struct peer *peer = peers_find(node, id);
+    if (peer != NULL || !evict_if_full(node))
+        return peer;
+    peer = &node->peers[node->n_peers++];
     *peer = (struct peer){ .id = id, .last_ms = node_now(node) };
     peers_set_address(node, peer, raft_addr);
     return peer;
@@ -92,8 +93,7 @@ static void adopt_announced_addresses(struct node *node)
         char raft_addr[ADDRESS_MAX + 1];
         if (peer == NULL || peer->moved || announced[i].raft_addr.size > ADDRESS_MAX)
             continue;
-        slice_copy(raft_addr, announced[i].raft_addr);
-        raft_addr[announced[i].raft_addr.size] = '\0';
+        text_copy(raft_addr, sizeof raft_addr, announced[i].raft_addr);
         peers_set_address(node, peer, raft_addr);
     }
 }

@@ -160,8 +160,8 @@ enum { PEERS_MAX = 2 * MEMBERS_MAX };
 
 /* Returns NULL if the peer is unknown, or if `id` is this node. */
 struct peer *peers_find(const struct node *node, raft_id id);
-/* Adds a peer.  If the table is full, evicts the non-member that has been silent for longest.
- * Returns NULL if no peer can be evicted. */
+/* Returns the peer, and adds it with `raft_addr` if it is unknown.  If the table is full, evicts
+ * the non-member that has been silent for longest.  Returns NULL if no peer can be evicted. */
 struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr);
 void peers_set_address(struct node *node, struct peer *peer, const char *raft_addr);
 /* `raft_addr` is the sender address that the peer has written into a message.  If it differs from

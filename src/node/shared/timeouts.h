@@ -18,6 +18,13 @@ static inline uint64_t node_reply_timeout_ms(const struct node *node)
     return 2 * raft_network_timeout(node->raft);
 }
 
+/* Converts `n` election timeouts to milliseconds.  The peer may have to finish a disk write before
+ * it answers, so one of the `n` timeouts includes the disk latency. */
+static inline uint64_t node_timeouts_ms(const struct node *node, uint32_t n)
+{
+    return (n - 1) * raft_network_timeout(node->raft) + raft_commit_timeout(node->raft);
+}
+
 /* Returns the timeout after which the node resubmits an internal write (one that no client
  * requested). */
 static inline uint64_t node_retry_ms(const struct node *node)

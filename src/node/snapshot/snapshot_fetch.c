@@ -38,6 +38,7 @@
 #include <node/shared/configs.h>
 #include <node/shared/modes.h>
 #include <node/shared/peers.h>
+#include <node/shared/timeouts.h>
 #include <node/space/space.h>
 #include <peer/peer.h>
 #include <statemachine/statemachine.h>
@@ -127,17 +128,6 @@ void fetch_start(struct node *node)
     node->fetch = node_alloc(node, sizeof *node->fetch);
 }
 
-/* Converts `n` election timeouts to milliseconds.  The result is larger if Raft has measured a slow
- * network or slow disks. */
-static uint64_t timeouts_ms(const struct node *node, uint32_t n)
-{
-    raft_msec timeout_ms = raft_network_timeout(node->raft);
-    raft_msec timeout_with_disk_ms = raft_commit_timeout(node->raft);
-    /* The peer may have to finish a disk write before it answers, so one of the `n` timeouts
-     * includes the disk latency. */
-    return (n - 1) * timeout_ms + timeout_with_disk_ms;
-}
-
 static uint32_t chunk_size(const struct node *node)
 {
     return node->config.snapshot_chunk > 0 ? node->config.snapshot_chunk : CHUNK_BYTES;
@@ -191,8 +181,8 @@ static void back_off(struct node *node)
     struct fetch *fetch = node->fetch;
     reset(node);
     fetch->source_index++;
-    fetch->backoff_ms =
-        min_u64(2 * fetch->backoff_ms + BACKOFF_MIN_MS, timeouts_ms(node, BACKOFF_MAX_TIMEOUTS));
+    fetch->backoff_ms = min_u64(2 * fetch->backoff_ms + BACKOFF_MIN_MS,
+                                node_timeouts_ms(node, BACKOFF_MAX_TIMEOUTS));
     fetch->next_ms = node_now(node) + fetch->backoff_ms;
 }
 
@@ -315,7 +305,8 @@ static void request_chunk(struct node *node, uint64_t offset, uint64_t size)
  * another chunk arrives. */
 static uint64_t retry_deadline(const struct node *node, const struct chunk_slot *slot)
 {
-    return max_u64(slot->asked_ms, node->fetch->progress_ms) + timeouts_ms(node, RETRY_TIMEOUTS);
+    return max_u64(slot->asked_ms, node->fetch->progress_ms) +
+           node_timeouts_ms(node, RETRY_TIMEOUTS);
 }
 
 static void request_chunks(struct node *node)
@@ -357,7 +348,7 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
     uint64_t now = node_now(node);
     if (frame->snapshot_open_reply.file == 0) {
         /* The sender has no snapshot yet, and says how long to wait before asking again. */
-        uint64_t retry_ms = timeouts_ms(node, RETRY_TIMEOUTS);
+        uint64_t retry_ms = node_timeouts_ms(node, RETRY_TIMEOUTS);
         uint64_t delay_ms = min_u64(frame->snapshot_open_reply.wait_ms, retry_ms);
         if (frame->snapshot_open_reply.wait_ms >= SNAPSHOT_RETRY_MS)
             fetch->source_index++;
@@ -582,7 +573,7 @@ void fetch_done(struct node *node, struct snapshot_job *job)
  * using it.  The sender then keeps the log entries that follow the snapshot. */
 static void send_keepalive(struct node *node, uint64_t now)
 {
-    if (now >= node->fetch->asked_ms + timeouts_ms(node, RETRY_TIMEOUTS))
+    if (now >= node->fetch->asked_ms + node_timeouts_ms(node, RETRY_TIMEOUTS))
         request_chunk(node, 0, 1);
 }
 
@@ -594,7 +585,7 @@ static bool is_obsolete(const struct node *node, uint64_t now)
     return node->role == RAFT_LEADER ||
            (fetch->phase == READING && fetch->info.index <= node->commit) ||
            (fetch->phase == OPENING &&
-            now >= fetch->wanted_ms + timeouts_ms(node, UNWANTED_TIMEOUTS));
+            now >= fetch->wanted_ms + node_timeouts_ms(node, UNWANTED_TIMEOUTS));
 }
 
 static uint64_t progress_timeout_ms(const struct node *node)
@@ -602,9 +593,9 @@ static uint64_t progress_timeout_ms(const struct node *node)
     /* A node that has lost its state does not repeat an unanswered request, but asks the next peer.
      * The silent one may be down, or a witness. */
     if (node->modes.stateless && node->fetch->phase == OPENING)
-        return timeouts_ms(node, RETRY_TIMEOUTS);
+        return node_timeouts_ms(node, RETRY_TIMEOUTS);
     bool is_old_leader = node->leader != 0 && node->leader != node->fetch->from;
-    return timeouts_ms(node, is_old_leader ? OLD_LEADER_TIMEOUTS : NO_PROGRESS_TIMEOUTS);
+    return node_timeouts_ms(node, is_old_leader ? OLD_LEADER_TIMEOUTS : NO_PROGRESS_TIMEOUTS);
 }
 
 /* Returns the time at which this node should start a snapshot fetch on its own, or UINT64_MAX for
@@ -623,8 +614,8 @@ void fetch_run(struct node *node)
     struct fetch *fetch = node->fetch;
     uint64_t now = node_now(node);
     node->modes.snapshot_too_large =
-        fetch->lacks_space &&
-        (node->modes.stateless || now < fetch->wanted_ms + timeouts_ms(node, UNWANTED_TIMEOUTS));
+        fetch->lacks_space && (node->modes.stateless ||
+                               now < fetch->wanted_ms + node_timeouts_ms(node, UNWANTED_TIMEOUTS));
     update_logs_only_mode(node);
     drop_if_outdated(node);
     if (now >= next_attempt_ms(node)) {
@@ -652,7 +643,7 @@ void fetch_run(struct node *node)
         reopen(node);
     } else if (fetch->phase == READING) {
         request_chunks(node);
-    } else if (now >= fetch->asked_ms + timeouts_ms(node, RETRY_TIMEOUTS)) {
+    } else if (now >= fetch->asked_ms + node_timeouts_ms(node, RETRY_TIMEOUTS)) {
         send_open(node);
     }
 }
@@ -660,7 +651,7 @@ void fetch_run(struct node *node)
 uint64_t fetch_deadline(const struct node *node)
 {
     const struct fetch *fetch = node->fetch;
-    uint64_t retry_ms = timeouts_ms(node, RETRY_TIMEOUTS);
+    uint64_t retry_ms = node_timeouts_ms(node, RETRY_TIMEOUTS);
     if (fetch->phase == IDLE || node->modes.stopping)
         return next_attempt_ms(node);
     if (fetch->phase != READING)

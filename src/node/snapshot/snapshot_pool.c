@@ -3,6 +3,7 @@
 
 #include <base/err.h>
 #include <base/log.h>
+#include <node/shared/timeouts.h>
 #include <node/space/space.h>
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
@@ -15,7 +16,7 @@ enum { IDLE_TIMEOUTS = 20 };
 
 uint64_t snapshot_pool_idle_ms(const struct node *node)
 {
-    return (IDLE_TIMEOUTS - 1) * raft_network_timeout(node->raft) + raft_commit_timeout(node->raft);
+    return node_timeouts_ms(node, IDLE_TIMEOUTS);
 }
 
 bool snapshot_pool_is_empty(const struct snapshot_pool *pool)
