@@ -9,9 +9,6 @@
 #include <raft/raft.h>
 #include <statemachine/statemachine.h>
 
-#include <inttypes.h>
-#include <stdlib.h>
-
 void node_stop(struct node *node, uint32_t timeout_ms)
 {
     node->modes.stopping = true;

@@ -40,7 +40,6 @@
 #include <wire/configuration.h>
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 static const char REMOVED_ROW[] = "removed";
 

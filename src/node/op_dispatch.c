@@ -25,9 +25,6 @@
 #include <wire/command/command.h>
 #include <wire/command/command_result.h>
 
-#include <inttypes.h>
-#include <stdlib.h>
-
 /* True for /status and /metrics, which pass a buffer for the member list in `op->cluster`. */
 static bool wants_full_status(const struct op *op)
 {

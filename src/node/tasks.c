@@ -50,9 +50,6 @@
 #include <statemachine/statemachine.h>
 #include <statemachine/statemachine_reads.h>
 
-#include <inttypes.h>
-#include <stdlib.h>
-
 /* Pending requests are checked for timeouts at this interval. */
 enum { TICK_MS = 20 };
 

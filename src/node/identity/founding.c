@@ -7,8 +7,6 @@
 #include <node/shared/peers.h>
 #include <node/situation.h>
 
-#include <inttypes.h>
-
 enum { STALL_MS = 250 };
 
 void founding_start(struct node *node)

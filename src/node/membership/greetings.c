@@ -7,9 +7,6 @@
 #include <node/shared/peers.h>
 #include <raft/raft.h>
 
-#include <inttypes.h>
-#include <stdlib.h>
-
 void node_member_moved(struct node *node, raft_id id, const char *raft_addr)
 {
     struct peer *peer = peers_find(node, id);

@@ -29,7 +29,6 @@
 #include <storage/meta_table.h>
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 enum {

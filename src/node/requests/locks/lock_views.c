@@ -30,7 +30,6 @@
 
 #include <bsd/sys/queue.h>
 #include <stdlib.h>
-#include <string.h>
 
 enum {
     /* The end of a lease does not delete a key that was detached from it, so no watch shows that

@@ -11,9 +11,6 @@
 #include <storage/directory_identity.h>
 #include <wire/command/command.h>
 
-#include <inttypes.h>
-#include <stdlib.h>
-
 constexpr uint64_t ALREADY_ANNOUNCED = UINT64_MAX;
 
 static bool is_announced(struct node *node)

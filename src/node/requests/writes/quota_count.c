@@ -10,9 +10,6 @@
 #include <statemachine/statemachine_quotas.h>
 #include <wire/command/command_quota.h>
 
-#include <inttypes.h>
-#include <stdlib.h>
-
 uint64_t quota_count_deadline(const struct node *node)
 {
     if (node->role != RAFT_LEADER || !statemachine_is_counting_quota(node->sm) ||

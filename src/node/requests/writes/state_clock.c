@@ -10,9 +10,6 @@
 #include <statemachine/statemachine_auth.h>
 #include <wire/command/command.h>
 
-#include <inttypes.h>
-#include <stdlib.h>
-
 uint64_t state_clock_deadline(const struct node *node)
 {
     if (node->role != RAFT_LEADER || !modes_can_begin_background_work(node))
