@@ -232,6 +232,12 @@ static bool take_page(struct call *call, struct list_result *out)
     return true;
 }
 
+static void end_fetch(struct call *call, struct range_read *range)
+{
+    range->is_fetching = false;
+    range->done(call);
+}
+
 /* ---- Responses in key order */
 
 static void select_items(struct range_read *range, struct list_result *found)
@@ -316,7 +322,7 @@ static void on_page_fetched(struct call *call)
     select_items(range, &found);
     list_result_clear(&found);
     if (range->n_items > 0)
-        range->done(call);
+        end_fetch(call, range);
     else if (range->after != NULL)
         rpc_defer(call, fetch_by_key);
     else
@@ -494,7 +500,7 @@ static void fetch_sorted(struct call *call)
     if (fill_page(range, &next))
         read_key(call, next.key, on_value_fetched);
     else if (range->n_items > 0)
-        range->done(call);
+        end_fetch(call, range);
     else
         begin_batch(call, range->n - range->n_sent);
 }
@@ -544,8 +550,15 @@ void range_measure_known(struct range_read *range, struct slice items)
 void range_fetch(struct call *call, struct range_read *range, void (*done)(struct call *))
 {
     struct kv_item last;
+    if (range->is_fetching)
+        return;
+    if (range->n_items > 0 || range->n_sent >= range->n) {
+        done(call);
+        return;
+    }
     call->rpc->read = range;
     range->done = done;
+    range->is_fetching = true;
     if (!is_by_key(range)) {
         fetch_sorted(call);
         return;

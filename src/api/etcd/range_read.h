@@ -8,7 +8,7 @@
  *
  *     range_measure                        sets `n` and `bytes`, and usually the first page
  *     while n_sent < n:
- *         range_fetch, if n_items is 0     reads the next page into `items`
+ *         range_fetch                      reads the next page into `items`
  *         send `items`
  *         range_page_sent
  *
@@ -63,6 +63,7 @@ struct range_read {
 
     /* ---- Fields that only range_read.c uses */
     void (*done)(struct call *call);
+    bool is_fetching;
     /* The buffer for the items that were last fetched from the node.  It stays empty if the items
      * were passed to range_measure_known, which does not copy them. */
     struct encoded_items page;
@@ -87,8 +88,8 @@ void range_measure(struct call *call, struct range_read *range, void (*done)(str
  * copied. */
 void range_measure_known(struct range_read *range, struct slice items);
 
-/* Reads the next page into range->items, and then calls `done`.  The current page must be empty,
- * and range->n_sent must be less than range->n. */
+/* Reads the next page into range->items, and then calls `done`.  Calls `done` at once if that page
+ * is in memory, or if all items have been sent.  Does nothing while an earlier fetch is running. */
 void range_fetch(struct call *call, struct range_read *range, void (*done)(struct call *));
 /* Records that the caller has sent the current page, and frees the page. */
 void range_page_sent(struct call *call, struct range_read *range);

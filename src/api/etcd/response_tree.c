@@ -43,8 +43,6 @@ struct response {
     /* True if the beginning of `current` has already been sent, in an earlier piece of the
      * response. */
     bool is_open;
-    /* True while the node reads the next page of keys for the part `current`. */
-    bool fetching;
     /* After a range is measured, its first page of keys may stay in memory, so that it need not be
      * read again for sending.  This is the total size of those pages. */
     size_t kept_bytes;
@@ -178,7 +176,6 @@ static void piece_sent(struct call *call)
 static void send_piece(struct call *call)
 {
     struct response *response = call->rpc->state;
-    response->fetching = false;
     /* If there is no memory for the output, the stream must wait.  Free the keys that were fetched
      * for the response, so that they hold no memory during the wait.  They are fetched again
      * later. */
@@ -200,10 +197,7 @@ static void on_ready(struct call *call)
 {
     struct response *response = call->rpc->state;
     struct range_read *range = response->current->range;
-    if (response->fetching)
-        return;
-    response->fetching = range != NULL && range->n_items == 0 && range->n_sent < range->n;
-    if (response->fetching)
+    if (range != NULL)
         range_fetch(call, range, send_piece);
     else
         send_piece(call);

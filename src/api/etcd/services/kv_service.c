@@ -51,11 +51,6 @@ void etcd_range(struct call *call)
  * message has the header, `count` and `more`, so merging all messages gives the response of a
  * Range. */
 
-struct streaming {
-    struct range_read range;
-    bool fetching;
-};
-
 /* One of the messages that etcd's RangeStream call sends.  The message wraps a RangeResponse with
  * one page of keys. */
 struct chunk {
@@ -84,12 +79,10 @@ static void encode_chunk(struct encoder *encoder, const void *arg)
 
 static void send_page(struct call *call)
 {
-    struct streaming *streaming = call->rpc->state;
-    struct range_read *range = &streaming->range;
+    struct range_read *range = call->rpc->state;
     struct chunk chunk = { .range = range, .response = ETCD__RANGE_RESPONSE__INIT };
     Etcd__Header header = rpc_header(call, range->revision);
     bool is_last = range->n_sent + range->n_items == range->n;
-    streaming->fetching = false;
     if (is_last) {
         chunk.response.header = &header;
         chunk.response.count = (int64_t)range->count;
@@ -113,15 +106,7 @@ static void send_page(struct call *call)
 
 static void on_ready(struct call *call)
 {
-    struct streaming *streaming = call->rpc->state;
-    struct range_read *range = &streaming->range;
-    if (streaming->fetching)
-        return;
-    streaming->fetching = range->n_items == 0 && range->n_sent < range->n;
-    if (streaming->fetching)
-        range_fetch(call, range, send_page);
-    else
-        send_page(call);
+    range_fetch(call, call->rpc->state, send_page);
 }
 
 static void on_measured(struct call *call)
@@ -131,17 +116,17 @@ static void on_measured(struct call *call)
     stream_open(call, &events);
 }
 
-static void clear_streaming(void *state)
+static void clear_range(void *range)
 {
-    range_clear(&((struct streaming *)state)->range);
+    range_clear(range);
 }
 
 void etcd_range_stream(struct call *call)
 {
-    struct streaming *streaming = rpc_state(call, sizeof *streaming);
-    call->rpc->clear_state = clear_streaming;
-    if (set_up_range(call, &streaming->range))
-        range_measure(call, &streaming->range, on_measured);
+    struct range_read *range = rpc_state(call, sizeof *range);
+    call->rpc->clear_state = clear_range;
+    if (set_up_range(call, range))
+        range_measure(call, range, on_measured);
 }
 
 /* ---- Put, DeleteRange and Txn.  Each is compiled to a list of operations and submitted as a
