@@ -272,9 +272,9 @@ static struct rpc_error compile(struct program *program, const Etcd__RequestOp *
     return ETCD_ERROR(INVALID_ARGUMENT, "key not found");
 }
 
-struct rpc_error txn_compile(struct program *program, const Etcd__RequestOp *request)
+struct rpc_error txn_compile(struct program *program)
 {
-    RETURN_ON_ERROR(compile(program, request));
+    RETURN_ON_ERROR(compile(program, &program->request));
     if (program->n_ops > BATCH_OPS_MAX)
         return TOO_MANY_OPS;
     if (program->writes_twice)
@@ -397,7 +397,7 @@ static void respond(struct cursor *at, struct response_part *parent, const Etcd_
         (*rpc_header_slot(response))->revision = (int64_t)at->revision;
 }
 
-void txn_respond(struct call *call, const struct program *program, const Etcd__RequestOp *request)
+void txn_respond(struct call *call, const struct program *program)
 {
     const struct command_result *result = call->op.write.result;
     struct cursor at = { .call = call,
@@ -408,6 +408,6 @@ void txn_respond(struct call *call, const struct program *program, const Etcd__R
         call->rpc->has_changed_keys =
             call->rpc->has_changed_keys || has_changed_keys(&result->results[i]);
     at.revision = call->rpc->has_changed_keys ? result->revision - 1 : result->revision;
-    respond(&at, NULL, request);
+    respond(&at, NULL, &program->request);
     response_send(call);
 }

@@ -11,6 +11,7 @@
 
 struct program {
     struct arena *arena;
+    Etcd__RequestOp request;
     struct kv_op *ops;
     size_t n_ops;
     bool has_serializable; /* True if a Range in the request is marked `serializable`. */
@@ -21,13 +22,12 @@ struct program {
     bool writes_twice; /* True if the request may change one key twice, which etcd refuses. */
 };
 
-/* Translates the etcd request `request` into `program`.  The caller must set program->arena, and no
- * other field.  The operations point into the request.  Returns ETCD_OK, or the error to send for
- * an invalid request. */
-struct rpc_error txn_compile(struct program *program, const Etcd__RequestOp *request);
-/* Call after the node has executed the `program` that txn_compile made from `request`.  Sends the
- * response to `request`, and ends the call.  The result in `call->op` must have one entry for each
- * operation of `program`.  `program` and `request` must stay valid until the call ends. */
-void txn_respond(struct call *call, const struct program *program, const Etcd__RequestOp *request);
+/* Translates program->request into operations, which point into the request.  The caller must set
+ * only `arena` and `request`.  Returns ETCD_OK, or the error to send for an invalid request. */
+struct rpc_error txn_compile(struct program *program);
+/* Call after the node has executed `program`.  Sends the response to its request, and ends the
+ * call.  The result in `call->op` must have one entry for each operation of `program`.  `program`
+ * must stay valid until the call ends. */
+void txn_respond(struct call *call, const struct program *program);
 
 #endif

@@ -132,25 +132,18 @@ void etcd_range_stream(struct call *call)
 /* ---- Put, DeleteRange and Txn.  Each is compiled to a list of operations and submitted as a
  * write.  If the operations only read, the node runs them without a log entry. */
 
-struct txn_state {
-    Etcd__RequestOp request;
-    struct program program;
-};
-
 static void on_program_result(struct call *call)
 {
-    const struct txn_state *txn_state = call->rpc->state;
-    if (!rpc_failed(call, (uint32_t)txn_state->program.n_ops))
-        txn_respond(call, &txn_state->program, &txn_state->request);
+    const struct program *program = call->rpc->state;
+    if (!rpc_failed(call, (uint32_t)program->n_ops))
+        txn_respond(call, program);
 }
 
 static void run(struct call *call, Etcd__RequestOp request)
 {
-    struct txn_state *txn_state = rpc_state(call, sizeof *txn_state);
-    struct program *program = &txn_state->program;
-    txn_state->request = request;
-    program->arena = &call->rpc->arena;
-    struct rpc_error error = txn_compile(program, &request);
+    struct program *program = rpc_state(call, sizeof *program);
+    *program = (struct program){ .arena = &call->rpc->arena, .request = request };
+    struct rpc_error error = txn_compile(program);
     if (error.code != GRPC_OK) {
         rpc_fail(call, error);
         return;

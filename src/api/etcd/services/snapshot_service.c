@@ -26,7 +26,6 @@ enum { CHUNK_SIZE = 64 * 1024 };
 struct transfer {
     struct checksums *sums;
     uint64_t left;
-    bool reading;
 };
 
 static void send_bytes(struct call *call, struct slice bytes)
@@ -51,7 +50,6 @@ static void send_chunk(struct call *child)
     } else {
         rpc_fail(call, error_of(child->op.err, NULL));
     }
-    transfer->reading = false;
     stream_end_child(call, child);
     stream_wake(call);
 }
@@ -72,7 +70,7 @@ static void on_ready(struct call *call)
     struct transfer *transfer = call->rpc->state;
     if (transfer->left == 0) {
         send_trailer(call);
-    } else if (!transfer->reading) {
+    } else if (stream_oldest_child(call) == NULL) {
         struct call *child = stream_child(call, sizeof(struct call *));
         *(struct call **)child->ctx = call;
         call_prepare(child, OP_BACKUP_READ)->backup_read = (struct backup_read_op){
@@ -80,7 +78,6 @@ static void on_ready(struct call *call)
             .offset = call->op.backup_open.info.size - transfer->left,
             .size = transfer->left < CHUNK_SIZE ? (size_t)transfer->left : CHUNK_SIZE,
         };
-        transfer->reading = true;
         call_submit_op(child, send_chunk);
     }
 }
