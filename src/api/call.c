@@ -572,45 +572,43 @@ void call_continue(struct call *call)
     call_submit_op(call, call->finish);
 }
 
-void call_submit_linearizable(struct call *call, void (*finish)(struct call *))
-{
-    const struct parameters latest = { .timeout_ms = call->parameters.timeout_ms,
-                                       .consistency = CONSISTENCY_LINEARIZABLE };
-    submit_with(call, &latest, finish);
-}
-
-void call_submit_stale(struct call *call, void (*finish)(struct call *))
-{
-    const struct parameters local = { .timeout_ms = call->parameters.timeout_ms,
-                                      .consistency = CONSISTENCY_STALE,
-                                      .max_stale_ms = UINT64_MAX };
-    submit_with(call, &local, finish);
-}
-
-static void submit_barrier(struct call *call, enum consistency consistency, uint64_t min_revision,
-                           void (*finish)(struct call *))
+/* Submits call->op with the request's timeout, but with none of its other parameters. */
+static void submit_as(struct call *call, enum consistency consistency, uint64_t min_revision,
+                      void (*finish)(struct call *))
 {
     const struct parameters parameters = { .timeout_ms = call->parameters.timeout_ms,
                                            .consistency = consistency,
                                            .min_revision = min_revision,
                                            .max_stale_ms = UINT64_MAX };
-    call_prepare(call, OP_BARRIER);
     submit_with(call, &parameters, finish);
+}
+
+void call_submit_linearizable(struct call *call, void (*finish)(struct call *))
+{
+    submit_as(call, CONSISTENCY_LINEARIZABLE, 0, finish);
+}
+
+void call_submit_stale(struct call *call, void (*finish)(struct call *))
+{
+    submit_as(call, CONSISTENCY_STALE, 0, finish);
 }
 
 void call_catch_up_if_possible(struct call *call, void (*finish)(struct call *))
 {
-    submit_barrier(call, CONSISTENCY_AVAILABLE, 0, finish);
+    call_prepare(call, OP_BARRIER);
+    submit_as(call, CONSISTENCY_AVAILABLE, 0, finish);
 }
 
 void call_catch_up_locally(struct call *call, void (*finish)(struct call *))
 {
-    submit_barrier(call, CONSISTENCY_SERIALIZABLE, 0, finish);
+    call_prepare(call, OP_BARRIER);
+    submit_as(call, CONSISTENCY_SERIALIZABLE, 0, finish);
 }
 
 void call_await_revision(struct call *call, uint64_t revision, void (*finish)(struct call *))
 {
-    submit_barrier(call, CONSISTENCY_STALE, revision, finish);
+    call_prepare(call, OP_BARRIER);
+    submit_as(call, CONSISTENCY_STALE, revision, finish);
 }
 
 void call_check_revision(struct call *call, uint64_t revision, void (*finish)(struct call *))
