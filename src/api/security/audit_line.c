@@ -27,6 +27,7 @@
 #include <base/encoding/text.h>
 #include <base/err.h>
 #include <base/limits.h>
+#include <base/os/clock.h>
 #include <http/http.h>
 #include <node/op.h>
 #include <statemachine/statemachine_reads.h>
@@ -39,7 +40,6 @@
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 enum {
     FULL_LINE_MAX = 2 * 1024 * 1024,
@@ -491,11 +491,8 @@ static void write_subject(struct audit_line *line, struct call *call)
  * been idle, or if the call is a long-running stream. */
 static void begin_line(struct json *out, const struct call *call)
 {
-    struct timespec now;
-    timespec_get(&now, TIME_UTC);
-    uint64_t now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
     json_init_object(out);
-    json_text(out, "time", TIME_TEXT(now_ms));
+    json_text(out, "time", TIME_TEXT(clock_wall_ms()));
     json_text(out, "node", call->worker->api->identity.name);
 }
 
