@@ -4,10 +4,11 @@
  * returns 0.  So a decoder can read all its fields, and check for an error once.
  *
  * A writer asserts that it stays within its buffer, because encoders compute the size
- * beforehand. */
+ * beforehand, or let writer_encode measure it. */
 #ifndef WIRE_CURSOR_H
 #define WIRE_CURSOR_H
 
+#include <base/blob.h>
 #include <base/panic.h>
 #include <base/slice.h>
 
@@ -88,7 +89,7 @@ static inline bool reader_ended(const struct reader *reader)
 }
 
 struct writer {
-    unsigned char *at;
+    unsigned char *at; /* NULL while writer_encode measures. */
     size_t left;
 };
 
@@ -100,9 +101,11 @@ static inline struct writer writer_of(unsigned char *out, size_t size)
 static inline void write_number(struct writer *writer, uint64_t number, size_t size)
 {
     ASSERT(writer->left >= size);
+    writer->left -= size;
+    if (writer->at == NULL)
+        return;
     little_endian_put(writer->at, number, size);
     writer->at += size;
-    writer->left -= size;
 }
 
 static inline void write_u8(struct writer *writer, uint8_t number)
@@ -133,9 +136,23 @@ static inline void write_zeros(struct writer *writer, size_t size)
 static inline void write_slice(struct writer *writer, struct slice bytes)
 {
     ASSERT(writer->left >= bytes.size);
-    slice_copy(writer->at, bytes);
-    writer->at += bytes.size;
     writer->left -= bytes.size;
+    if (writer->at != NULL)
+        writer->at = slice_copy(writer->at, bytes);
+}
+
+/* Returns a new blob with the bytes that `write_all` writes for `arg`.  Calls it twice, first only
+ * to measure the size. */
+static inline struct blob *writer_encode(void (*write_all)(struct writer *, const void *),
+                                         const void *arg)
+{
+    struct writer writer = writer_of(NULL, SIZE_MAX);
+    write_all(&writer, arg);
+    struct blob *blob = blob_new(SIZE_MAX - writer.left);
+    writer = writer_of(blob->data, blob->size);
+    write_all(&writer, arg);
+    ASSERT(writer.left == 0);
+    return blob;
 }
 
 static inline unsigned flag_if(bool is_set, unsigned flag)

@@ -6,7 +6,6 @@
 
 #include <base/err.h>
 #include <base/limits.h>
-#include <base/panic.h>
 #include <wire/command/command.h>
 #include <wire/command/command_private.h>
 #include <wire/cursor.h>
@@ -14,11 +13,7 @@
 #include <string.h>
 
 enum {
-    ROLE_HEADER_SIZE = 8,
-    PERMISSION_HEADER_SIZE = 8,
-    TOKEN_HEADER_SIZE = 8 + 8 + 8 + AUTH_DIGEST_SIZE,
     DELETE_HEADER_SIZE = 8,
-    EDIT_HEADER_SIZE = 8,
     FLAG_CERTIFICATE = 1 << 0,
     /* A role's flag: its limits follow the permissions.  Cluster version 2 has no such flag. */
     FLAG_LIMITS = 1 << 0,
@@ -32,11 +27,6 @@ static void read_into(struct reader *reader, unsigned char *out, size_t size)
 }
 
 /* ---- COMMAND_SET_ROLE */
-
-static size_t permission_size(const struct auth_permission *permission)
-{
-    return PERMISSION_HEADER_SIZE + permission->key.size + permission->end.size;
-}
 
 static void write_permission(struct writer *writer, const struct auth_permission *permission)
 {
@@ -60,29 +50,25 @@ static void read_permission(struct reader *reader, struct auth_permission *out)
     out->end = read_slice(reader, end_size);
 }
 
+static void write_role(struct writer *writer, const void *arg)
+{
+    const struct auth_role *role = arg;
+    bool has_limits = auth_role_has_limits(role);
+    write_u8(writer, COMMAND_SET_ROLE);
+    write_u8(writer, (uint8_t)role->name.size);
+    write_u8(writer, (uint8_t)role->n);
+    write_u8(writer, has_limits ? FLAG_LIMITS : 0);
+    write_zeros(writer, 4);
+    write_slice(writer, role->name);
+    for (uint32_t i = 0; i < role->n; i++)
+        write_permission(writer, &role->permissions[i]);
+    for (enum auth_rate rate = 0; has_limits && rate < AUTH_RATES; rate++)
+        write_u64(writer, role->limits[rate]);
+}
+
 struct blob *command_encode_role(const struct auth_role *role)
 {
-    bool has_limits = auth_role_has_limits(role);
-    size_t size = ROLE_HEADER_SIZE + role->name.size + (has_limits ? sizeof role->limits : 0);
-    if (!auth_role_valid(role))
-        return NULL;
-    for (uint32_t i = 0; i < role->n; i++)
-        size += permission_size(&role->permissions[i]);
-
-    struct blob *blob = blob_new(size);
-    struct writer writer = writer_of(blob->data, size);
-    write_u8(&writer, COMMAND_SET_ROLE);
-    write_u8(&writer, (uint8_t)role->name.size);
-    write_u8(&writer, (uint8_t)role->n);
-    write_u8(&writer, has_limits ? FLAG_LIMITS : 0);
-    write_zeros(&writer, 4);
-    write_slice(&writer, role->name);
-    for (uint32_t i = 0; i < role->n; i++)
-        write_permission(&writer, &role->permissions[i]);
-    for (enum auth_rate rate = 0; has_limits && rate < AUTH_RATES; rate++)
-        write_u64(&writer, role->limits[rate]);
-    ASSERT(writer.left == 0);
-    return blob;
+    return auth_role_valid(role) ? writer_encode(write_role, role) : NULL;
 }
 
 bool role_decode(struct slice bytes, struct auth_role *out)
@@ -106,35 +92,31 @@ bool role_decode(struct slice bytes, struct auth_role *out)
 
 /* ---- COMMAND_SET_TOKEN */
 
-struct blob *command_encode_token(const struct auth_token *token)
+static void write_token(struct writer *writer, const void *arg)
 {
+    const struct auth_token *token = arg;
     /* A user is stored as a token too.  `generation` is the version number of the user's password,
      * or 0 if there is no password.  The salt is encoded only if there is a password. */
     struct slice salt = slice_of(token->salt, token->generation != 0 ? sizeof token->salt : 0);
-    size_t size = TOKEN_HEADER_SIZE + token->name.size + salt.size;
-    if (!auth_token_valid(token))
-        return NULL;
-    for (uint32_t i = 0; i < token->n_roles; i++)
-        size += 1 + token->roles[i].size;
-
-    struct blob *blob = blob_new(size);
-    struct writer writer = writer_of(blob->data, size);
-    write_u8(&writer, COMMAND_SET_TOKEN);
-    write_u8(&writer, (uint8_t)token->name.size);
-    write_u8(&writer, (uint8_t)token->n_roles);
-    write_u8(&writer, token->certificate ? FLAG_CERTIFICATE : 0);
-    write_u32(&writer, token->generation);
-    write_u64(&writer, token->id);
-    write_u64(&writer, token->expires_ms);
-    write_slice(&writer, slice_of(token->digest, sizeof token->digest));
-    write_slice(&writer, token->name);
+    write_u8(writer, COMMAND_SET_TOKEN);
+    write_u8(writer, (uint8_t)token->name.size);
+    write_u8(writer, (uint8_t)token->n_roles);
+    write_u8(writer, token->certificate ? FLAG_CERTIFICATE : 0);
+    write_u32(writer, token->generation);
+    write_u64(writer, token->id);
+    write_u64(writer, token->expires_ms);
+    write_slice(writer, slice_of(token->digest, sizeof token->digest));
+    write_slice(writer, token->name);
     for (uint32_t i = 0; i < token->n_roles; i++) {
-        write_u8(&writer, (uint8_t)token->roles[i].size);
-        write_slice(&writer, token->roles[i]);
+        write_u8(writer, (uint8_t)token->roles[i].size);
+        write_slice(writer, token->roles[i]);
     }
-    write_slice(&writer, salt);
-    ASSERT(writer.left == 0);
-    return blob;
+    write_slice(writer, salt);
+}
+
+struct blob *command_encode_token(const struct auth_token *token)
+{
+    return auth_token_valid(token) ? writer_encode(write_token, token) : NULL;
 }
 
 bool token_decode(struct slice bytes, struct auth_token *out)
@@ -163,33 +145,27 @@ bool token_decode(struct slice bytes, struct auth_token *out)
 
 /* ---- COMMAND_EDIT_AUTH */
 
+static void write_edit(struct writer *writer, const void *arg)
+{
+    const struct auth_edit *edit = arg;
+    write_u8(writer, COMMAND_EDIT_AUTH);
+    write_u8(writer, (uint8_t)edit->kind);
+    write_u8(writer, (uint8_t)edit->user.size);
+    write_u8(writer, (uint8_t)edit->role.size);
+    write_zeros(writer, 4);
+    write_slice(writer, edit->user);
+    write_slice(writer, edit->role);
+    if (auth_edit_has_permission(edit->kind))
+        write_permission(writer, &edit->permission);
+    if (edit->kind == EDIT_SET_PASSWORD) {
+        write_slice(writer, slice_of(edit->salt, sizeof edit->salt));
+        write_slice(writer, slice_of(edit->digest, sizeof edit->digest));
+    }
+}
+
 struct blob *command_encode_edit(const struct auth_edit *edit)
 {
-    size_t size = EDIT_HEADER_SIZE + edit->user.size + edit->role.size;
-    if (!auth_edit_valid(edit))
-        return NULL;
-    if (auth_edit_has_permission(edit->kind))
-        size += permission_size(&edit->permission);
-    if (edit->kind == EDIT_SET_PASSWORD)
-        size += sizeof edit->salt + sizeof edit->digest;
-
-    struct blob *blob = blob_new(size);
-    struct writer writer = writer_of(blob->data, size);
-    write_u8(&writer, COMMAND_EDIT_AUTH);
-    write_u8(&writer, (uint8_t)edit->kind);
-    write_u8(&writer, (uint8_t)edit->user.size);
-    write_u8(&writer, (uint8_t)edit->role.size);
-    write_zeros(&writer, 4);
-    write_slice(&writer, edit->user);
-    write_slice(&writer, edit->role);
-    if (auth_edit_has_permission(edit->kind))
-        write_permission(&writer, &edit->permission);
-    if (edit->kind == EDIT_SET_PASSWORD) {
-        write_slice(&writer, slice_of(edit->salt, sizeof edit->salt));
-        write_slice(&writer, slice_of(edit->digest, sizeof edit->digest));
-    }
-    ASSERT(writer.left == 0);
-    return blob;
+    return auth_edit_valid(edit) ? writer_encode(write_edit, edit) : NULL;
 }
 
 bool edit_decode(struct slice bytes, struct auth_edit *out)

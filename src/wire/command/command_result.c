@@ -10,7 +10,6 @@
 #include <wire/error_codes.h>
 
 enum {
-    RESULT_HEADER_SIZE = 32,
     FLAG_HOLDS = 1 << 0,
     FLAG_CREATED = 1 << 1,
     FLAG_MORE = 1 << 2,
@@ -68,31 +67,9 @@ static bool has_value(const struct kv_result *result)
     return result->type == KV_ADD || has_items(result);
 }
 
-static size_t op_result_size(const struct kv_result *result)
-{
-    size_t size = 2 * sizeof(uint8_t);
-    ASSERT(type_valid(result->type));
-    if (has_revisions(result))
-        size += 3 * sizeof(uint64_t);
-    if (has_copied(result))
-        size += sizeof(uint32_t);
-    if (has_time_left(result))
-        size += sizeof(uint64_t);
-    if (result->type == KV_DELETE)
-        size += sizeof(uint64_t);
-    if (result->type == KV_REVERT)
-        size += 5 * sizeof(uint64_t);
-    if (result->type == KV_IMPORT)
-        size += 2 * sizeof(uint64_t);
-    if (has_view(result))
-        size += sizeof(uint64_t) + sizeof(uint32_t);
-    if (has_value(result))
-        size += sizeof(uint32_t) + result->value.size;
-    return size;
-}
-
 static void write_op_result(struct writer *writer, const struct kv_result *result)
 {
+    ASSERT(type_valid(result->type));
     unsigned flags = flag_if(result->holds, FLAG_HOLDS) | flag_if(result->created, FLAG_CREATED) |
                      flag_if(has_copied(result), FLAG_COPIED) | flag_if(result->exact, FLAG_EXACT) |
                      flag_if(result->deferred, FLAG_DEFERRED) |
@@ -216,8 +193,6 @@ bool revert_next_key(struct slice *keys, struct slice *key, enum revert_action *
 
 /* ---- The result of a whole command */
 
-enum { QUOTA_HEAD_SIZE = 4 * sizeof(uint64_t) + 2 };
-
 static bool names_quota(enum err err)
 {
     return err == ERR_QUOTA_EXCEEDED || err == ERR_QUOTA_OVERLAP;
@@ -274,34 +249,30 @@ static uint64_t failure_detail(const struct command_result *result)
     return result->err == ERR_OUT_OF_RANGE ? result->failed_left_ms : 0;
 }
 
+static void write_result(struct writer *writer, const void *arg)
+{
+    const struct command_result *result = arg;
+    bool ok = result->err == OK;
+    write_u8(writer, code_of_err(result->err));
+    write_u8(writer, ok && result->otherwise);
+    write_u8(writer, result->replayed);
+    write_zeros(writer, 1);
+    write_u32(writer, ok ? result->n : result->failed_op);
+    write_u64(writer, result->revision);
+    write_u64(writer, result->index);
+    write_u64(writer, result->term);
+    if (!ok)
+        write_u64(writer, failure_detail(result));
+    if (names_quota(result->err))
+        write_failed_quota(writer, result);
+    for (uint32_t i = 0; ok && i < result->n; i++)
+        write_op_result(writer, &result->results[i]);
+}
+
 struct blob *result_encode(const struct command_result *result)
 {
-    bool ok = result->err == OK;
-    size_t size = RESULT_HEADER_SIZE + (ok ? 0 : sizeof result->failed_revision);
     ASSERT(result_err_valid(result->err) && result->n <= PROGRAM_OPS_MAX);
-    for (uint32_t i = 0; ok && i < result->n; i++)
-        size += op_result_size(&result->results[i]);
-    if (names_quota(result->err))
-        size += QUOTA_HEAD_SIZE + result->failed_quota.prefix.size;
-
-    struct blob *blob = blob_new(size);
-    struct writer writer = writer_of(blob->data, size);
-    write_u8(&writer, code_of_err(result->err));
-    write_u8(&writer, ok && result->otherwise);
-    write_u8(&writer, result->replayed);
-    write_zeros(&writer, 1);
-    write_u32(&writer, ok ? result->n : result->failed_op);
-    write_u64(&writer, result->revision);
-    write_u64(&writer, result->index);
-    write_u64(&writer, result->term);
-    if (!ok)
-        write_u64(&writer, failure_detail(result));
-    if (names_quota(result->err))
-        write_failed_quota(&writer, result);
-    for (uint32_t i = 0; ok && i < result->n; i++)
-        write_op_result(&writer, &result->results[i]);
-    ASSERT(writer.left == 0);
-    return blob;
+    return writer_encode(write_result, result);
 }
 
 /* Reads the results of the `n` operations, which follow the header if the command succeeded. */

@@ -1,9 +1,8 @@
 /* frame.c - encodes and decodes the frames that nodes send to each other.
  *
  * A frame has a header with its checksum, size, type and request number, and then a body that
- * depends on the type.  Each type has a size, a write function and a read function, which must
- * agree with the layouts in docs/internals/PROTOCOL.md.  The bodies of Raft messages are in
- * frame_raft.c. */
+ * depends on the type.  Each type has a write function and a read function, which must agree with
+ * the layouts in docs/internals/PROTOCOL.md.  The bodies of Raft messages are in frame_raft.c. */
 #include <wire/frame/frame.h>
 
 #include <base/limits.h>
@@ -16,27 +15,6 @@
 #include <wire/node_identity.h>
 
 #include <string.h>
-
-/* The encoded sizes of the frame bodies.  For a body of variable size, the constant *_HEADER_SIZE
- * gives the size of the fixed part at its start. */
-enum {
-    FORWARD_HEADER_SIZE = 16,
-    FORWARD_REPLY_HEADER_SIZE = 8,
-    CHANGE_REPLY_HEADER_SIZE = 16,
-    READ_INDEX_SIZE = 8,
-    READ_INDEX_REPLY_SIZE = 16,
-    INFO_HEADER_SIZE = 32,
-    INFO_MEMBER_SIZE = 32,
-    DIGEST_SIZE = 40,
-    DIGEST_REPLY_SIZE = 16,
-    SNAPSHOT_REQUEST_SIZE = 24,
-    OPEN_REPLY_HEADER_SIZE = 76,
-    CHUNK_HEADER_SIZE = 24,
-    CHANGE_HEADER_SIZE = 40,
-    REPORT_HEADER_SIZE = 78,
-    REPORT_PEER_SIZE = 12,
-    REPORT_REPLY_HEADER_SIZE = 32,
-};
 
 /* ---- A membership change that is forwarded to the leader, and its reply */
 
@@ -232,14 +210,6 @@ static bool decode_chunk(struct reader *reader, struct frame *out)
  * REPORT_FLOOR, `revision_floor` comes next. */
 enum { REPORT_WITNESS = 1, REPORT_LASTING_LEADER = 2, REPORT_BACKUP = 4, REPORT_FLOOR = 8 };
 
-static size_t report_size(const struct frame *frame)
-{
-    size_t backup_size = frame->report.backed_up_ms != 0 ? 3 * sizeof(uint64_t) : 0;
-    size_t floor_size = frame->report.revision_floor != 0 ? sizeof(uint64_t) : 0;
-    return REPORT_HEADER_SIZE + backup_size + floor_size +
-           (size_t)frame->report.measured.n * REPORT_PEER_SIZE;
-}
-
 static void write_report(struct writer *writer, const struct frame *frame)
 {
     const struct measurements *measured = &frame->report.measured;
@@ -323,52 +293,6 @@ static bool read_report(struct reader *reader, struct frame *out)
 }
 
 /* ---- Encoding a frame of any type */
-
-/* Returns how many bytes of the body the frame's checksum covers.  That is the whole body, except
- * for the log records of an append, which have their own checksums. */
-static size_t checked_body_size(const struct frame *frame)
-{
-    switch (frame->type) {
-    case FRAME_RAFT:
-        return frame_raft_checked_size(frame->raft.msg.type);
-    case FRAME_FORWARD:
-        return FORWARD_HEADER_SIZE + frame->forward.trace.size + frame->forward.command.size;
-    case FRAME_FORWARD_REPLY:
-        return FORWARD_REPLY_HEADER_SIZE + frame->forward_reply.result.size;
-    case FRAME_READ_INDEX:
-        return READ_INDEX_SIZE;
-    case FRAME_REPORT_REPLY:
-        return REPORT_REPLY_HEADER_SIZE + frame->report_reply.roster.size;
-    case FRAME_READ_INDEX_REPLY:
-        return READ_INDEX_REPLY_SIZE;
-    case FRAME_INFO:
-    case FRAME_TURN:
-        return 0;
-    case FRAME_REPORT:
-        return report_size(frame);
-    case FRAME_INFO_REPLY:
-        return INFO_HEADER_SIZE + (size_t)frame->info_reply.n * INFO_MEMBER_SIZE;
-    case FRAME_SNAPSHOT_OPEN:
-    case FRAME_SNAPSHOT_READ:
-        return SNAPSHOT_REQUEST_SIZE;
-    case FRAME_SNAPSHOT_OPEN_REPLY:
-        if (frame->snapshot_open_reply.file == 0)
-            return OPEN_REPLY_HEADER_SIZE;
-        return OPEN_REPLY_HEADER_SIZE + frame->snapshot_open_reply.configuration.size;
-    case FRAME_SNAPSHOT_CHUNK:
-        return CHUNK_HEADER_SIZE + frame->snapshot_chunk.bytes.size;
-    case FRAME_CHANGE:
-        return CHANGE_HEADER_SIZE + strlen(frame->change.change.raft_addr);
-    case FRAME_CHANGE_REPLY:
-        return CHANGE_REPLY_HEADER_SIZE + frame->change_reply.why.size +
-               frame->change_reply.configuration.size;
-    case FRAME_DIGEST:
-        return DIGEST_SIZE;
-    case FRAME_DIGEST_REPLY:
-        return DIGEST_REPLY_SIZE;
-    }
-    assert_failed(__FILE__, __LINE__, "frame->type is valid");
-}
 
 static void write_forward_reply(struct writer *writer, const struct frame *frame)
 {
@@ -479,25 +403,30 @@ static void write_body(struct writer *writer, const struct frame *frame)
         write_slice(writer, frame->report_reply.roster);
         return;
     }
+    assert_failed(__FILE__, __LINE__, "frame->type is valid");
+}
+
+static void write_frame(struct writer *writer, const void *arg)
+{
+    const struct frame *frame = arg;
+    size_t size = writer->left; /* The frame fills the whole buffer. */
+    write_zeros(writer, FRAME_CHECKSUM_SIZE);
+    write_u32(writer, (uint32_t)size);
+    write_u8(writer, (uint8_t)frame->type);
+    write_zeros(writer, 3);
+    write_u64(writer, frame->type == FRAME_RAFT ? 0 : frame->request);
+    write_body(writer, frame);
 }
 
 struct blob *frame_encode(const struct frame *frame)
 {
-    bool raft = frame->type == FRAME_RAFT;
-    size_t checked = FRAME_HEADER_SIZE + checked_body_size(frame);
-    size_t size = checked + (raft ? frame_raft_records_size(frame) : 0);
-    ASSERT(size <= FRAME_SIZE_MAX);
+    struct blob *blob = writer_encode(write_frame, frame);
+    ASSERT(blob->size <= FRAME_SIZE_MAX);
 
-    struct blob *blob = blob_new(size);
-    struct writer writer = writer_of(blob->data, size);
-    write_zeros(&writer, FRAME_CHECKSUM_SIZE);
-    write_u32(&writer, (uint32_t)size);
-    write_u8(&writer, (uint8_t)frame->type);
-    write_zeros(&writer, 3);
-    write_u64(&writer, raft ? 0 : frame->request);
-    write_body(&writer, frame);
-    ASSERT(writer.left == 0);
-
+    /* The checksum leaves out the log records of an append, which have their own checksums. */
+    size_t checked = blob->size;
+    if (frame->type == FRAME_RAFT)
+        checked = FRAME_HEADER_SIZE + frame_raft_checked_size(frame->raft.msg.type);
     struct slice covered =
         slice_of(blob->data + FRAME_CHECKSUM_SIZE, checked - FRAME_CHECKSUM_SIZE);
     little_endian_put(blob->data, checksum(0, covered), FRAME_CHECKSUM_SIZE);

@@ -19,9 +19,8 @@ enum {
 
 /* The body of a Raft message has two parts.  The frame's checksum covers the first, the *checked*
  * part.  The second part holds the log records of an AppendEntries message, each with its own
- * checksum.  The two *_size functions return the sizes of these parts. */
+ * checksum.  This function returns the size of the first. */
 size_t frame_raft_checked_size(enum raft_msg_type type);
-size_t frame_raft_records_size(const struct frame *frame);
 
 void frame_raft_write(struct writer *writer, const struct frame *frame);
 

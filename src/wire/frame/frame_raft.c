@@ -68,16 +68,6 @@ static_assert(FRAME_HEADER_SIZE + MSG_HEADER_SIZE + APPEND_FIELDS_SIZE <= FRAME_
 
 /* ---- Encoding a Raft message */
 
-size_t frame_raft_records_size(const struct frame *frame)
-{
-    size_t size = 0;
-    if (frame->raft.msg.type != RAFT_APPEND)
-        return 0;
-    for (uint32_t i = 0; i < frame->raft.msg.append.n; i++)
-        size += FRAME_RECORD_OVERHEAD + frame->raft.record_bytes[i].size;
-    return size;
-}
-
 static uint8_t flags_of(const struct raft_msg *msg)
 {
     unsigned flags = 0;
@@ -151,6 +141,7 @@ static void write_fields(struct writer *writer, const struct raft_msg *msg)
 void frame_raft_write(struct writer *writer, const struct frame *frame)
 {
     const struct raft_msg *msg = &frame->raft.msg;
+    size_t left_for_records = writer->left - frame_raft_checked_size(msg->type);
     ASSERT(msg->type != RAFT_APPEND || msg->append.n <= RAFT_BATCH_MAX);
     write_u8(writer, kinds[msg->type].code);
     write_u8(writer, flags_of(msg));
@@ -159,6 +150,7 @@ void frame_raft_write(struct writer *writer, const struct frame *frame)
     write_u64(writer, msg->to);
     write_u64(writer, msg->term);
     write_fields(writer, msg);
+    ASSERT(writer->left == left_for_records);
     for (uint32_t i = 0; msg->type == RAFT_APPEND && i < msg->append.n; i++) {
         struct slice record = frame->raft.record_bytes[i];
         ASSERT(record.size >= RECORD_HEADER_SIZE && record.size <= RECORD_SIZE_MAX);
