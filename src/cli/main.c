@@ -10,6 +10,7 @@
 #include <base/os/descriptors.h>
 #include <base/os/mapped_files.h>
 #include <base/os/terminal.h>
+#include <base/slice.h>
 #include <cli/commands.h>
 #include <cli/demo/demo.h>
 #include <cli/session/client_flags.h>
@@ -24,7 +25,6 @@
 #include <wire/cluster_version.h>
 #include <wire/formats.h>
 
-#include <ctype.h>
 #include <event2/event.h>
 #include <signal.h>
 #include <stdio.h>
@@ -93,9 +93,7 @@ static int unknown_command(const char *name, const char *next)
     for (const struct client_command *c = client_commands; c->name != NULL && n < NAMES_MAX; c++)
         names[n++] = c->name;
     char lower[64];
-    snprintf(lower, sizeof lower, "%s", name);
-    for (char *c = lower; *c != '\0'; c++)
-        *c = (char)tolower((unsigned char)*c);
+    word_copy_lower(lower, sizeof lower, slice_text(name));
     const char *nearest =
         client_command_find(client_commands, lower) != NULL ? lower : nearest_word(lower, names, n);
     if (nearest != NULL)

@@ -23,7 +23,6 @@
 #include <cli/session/split_words.h>
 #include <holdfast/client.h>
 
-#include <ctype.h>
 #include <editline/readline.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -240,10 +239,7 @@ enum { NAME_MAX_SIZE = 32 };
 
 static const char *lower_case(struct word word, char out[NAME_MAX_SIZE])
 {
-    text_copy(out, NAME_MAX_SIZE, slice_of(word.text, word.size));
-    for (char *c = out; *c != '\0'; c++)
-        *c = (char)tolower((unsigned char)*c);
-    return out;
+    return word_copy_lower(out, NAME_MAX_SIZE, slice_of(word.text, word.size));
 }
 
 /* Returns the command with this name, in any case, or NULL if there is none.  `shell` itself is not

@@ -103,13 +103,11 @@ static bool copy_single_quoted(char **in, char **out, struct error_text *why)
 static size_t option_size(struct slice text)
 {
     char name[32];
-    text_copy(name, sizeof name, text);
+    word_copy_lower(name, sizeof name, text);
     size_t size = strcspn(name, "=" SPACES);
     if (name[size] != '=')
         return 0;
     name[size] = '\0';
-    for (char *c = name; *c != '\0'; c++)
-        *c = (char)tolower((unsigned char)*c);
     bool is_option =
         name[0] == '-' || flags_list_has("ttl lease min max to value match delimiter limit", name);
     return is_option ? size + 1 : 0;
@@ -254,6 +252,14 @@ struct word word_after(struct word word, size_t size)
 bool word_is(struct word word, const char *keyword)
 {
     return word.size == strlen(keyword) && strcasecmp(word.text, keyword) == 0;
+}
+
+char *word_copy_lower(char *out, size_t size, struct slice text)
+{
+    text_copy(out, size, text);
+    for (char *c = out; *c != '\0'; c++)
+        *c = (char)tolower((unsigned char)*c);
+    return out;
 }
 
 bool word_is_literal(struct word word)

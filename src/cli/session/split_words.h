@@ -55,6 +55,8 @@ struct word words_find(const struct words *words, char *text);
 struct word word_after(struct word word, size_t size);
 /* Compares in any case. */
 bool word_is(struct word word, const char *keyword);
+/* Like text_copy, but in lower case.  Returns `out`. */
+char *word_copy_lower(char *out, size_t size, struct slice text);
 /* Returns true if the word is quoted, or follows "--". */
 bool word_is_literal(struct word word);
 /* Returns true if the word stands for standard input. */
