@@ -33,11 +33,6 @@ static void begin_reply(struct json *out, const struct call *call)
     json_text(out, "name", call->worker->api->identity.name);
 }
 
-void client_stats_reply(struct call *call, struct json *out)
-{
-    call_reply_object(call, 200, out);
-}
-
 /* ---- GET /stats/clients */
 
 struct listed_client {
@@ -135,7 +130,7 @@ void stats_clients(struct call *call)
 {
     struct json out;
     client_stats_write_clients(&out, call);
-    client_stats_reply(call, &out);
+    call_reply_object(call, 200, &out);
 }
 
 /* ---- GET /stats/slow */
@@ -239,7 +234,12 @@ void client_stats_write_slow(struct call *call, client_stats_fn *finish)
     finish(call, &out);
 }
 
+static void reply_slow(struct call *call, struct json *out)
+{
+    call_reply_object(call, 200, out);
+}
+
 void stats_slow(struct call *call)
 {
-    client_stats_write_slow(call, client_stats_reply);
+    client_stats_write_slow(call, reply_slow);
 }

@@ -14,7 +14,5 @@ typedef void client_stats_fn(struct call *call, struct json *out);
 /* Writes the response of GET /stats/slow for the call's credential, and passes it to `finish`, or
  * fails the call.  Uses call->ctx. */
 void client_stats_write_slow(struct call *call, client_stats_fn *finish);
-/* Sends `out` as the response. */
-client_stats_fn client_stats_reply;
 
 #endif

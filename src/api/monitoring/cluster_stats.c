@@ -47,14 +47,6 @@ struct gathered {
 
 typedef void member_fields_fn(struct json *out, cJSON *answer, const char *name);
 
-static void write_tree(struct json *out, const char *name, const cJSON *tree)
-{
-    char *text = cJSON_PrintUnformatted(tree);
-    require_memory(text != NULL);
-    json_digits(out, name, slice_text(text));
-    cJSON_free(text);
-}
-
 /* Begins the response with its "members".  `list` names the array that each answer must have, whose
  * elements become the rows; NULL if there is none. */
 static void begin_reply(struct json *out, const struct member_answers *answers, const char *list,
@@ -86,6 +78,21 @@ static void begin_reply(struct json *out, const struct member_answers *answers, 
             cJSON_ArrayForEach(row, rows) all->rows[all->n_rows++] = row;
         }
         json_close(out, '}');
+    }
+    json_close(out, ']');
+}
+
+/* Sorts the rows, and writes the first `max` of them as the array `list`. */
+static void write_rows(struct json *out, const char *list, struct gathered *all,
+                       int (*compare)(const void *, const void *), size_t max)
+{
+    qsort(all->rows, all->n_rows, sizeof(cJSON *), compare);
+    json_open(out, list, '[');
+    for (size_t i = 0; i < all->n_rows && i < max; i++) {
+        char *text = cJSON_PrintUnformatted(all->rows[i]);
+        require_memory(text != NULL);
+        json_digits(out, NULL, slice_text(text));
+        cJSON_free(text);
     }
     json_close(out, ']');
 }
@@ -163,7 +170,7 @@ static void on_own_counters(struct call *call)
     write_classes(&own, "reads", &classes[CLASS_READ], &classes[CLASS_LIST]);
     write_classes(&own, "writes", &classes[CLASS_WRITE], &classes[CLASS_BATCH]);
     if (call->from_node)
-        client_stats_reply(call, &own);
+        call_reply_object(call, 200, &own);
     else
         ask(call, &question, &own, reply_counters);
 }
@@ -250,12 +257,8 @@ static void reply_clients(struct call *call, const struct member_answers *answer
     struct json out;
     begin_reply(&out, answers, "clients", write_busiest, &all);
     add_up_clients(&all);
-    qsort(all.rows, all.n_rows, sizeof(cJSON *), compare_heaviest_first);
     json_u64(&out, "seconds", ACCOUNT_SECONDS);
-    json_open(&out, "clients", '[');
-    for (size_t i = 0; i < all.n_rows; i++)
-        write_tree(&out, NULL, all.rows[i]);
-    json_close(&out, ']');
+    write_rows(&out, "clients", &all, compare_heaviest_first, SIZE_MAX);
     end_reply(call, &out, &all);
 }
 
@@ -290,11 +293,7 @@ static void reply_slow(struct call *call, const struct member_answers *answers)
     struct gathered all;
     struct json out;
     begin_reply(&out, answers, "requests", name_the_member, &all);
-    qsort(all.rows, all.n_rows, sizeof(cJSON *), compare_slowest_first);
-    json_open(&out, "requests", '[');
-    for (size_t i = 0; i < all.n_rows && i < SLOWEST_MAX; i++)
-        write_tree(&out, NULL, all.rows[i]);
-    json_close(&out, ']');
+    write_rows(&out, "requests", &all, compare_slowest_first, SLOWEST_MAX);
     end_reply(call, &out, &all);
 }
 
@@ -360,16 +359,13 @@ static bool read_asker(struct slice text, struct credential *out)
 void cluster_stats_for_peer(struct call *call)
 {
     struct slice view = call_path_rest(call);
-    struct json out;
     call->parameters.consistency = CONSISTENCY_STALE;
-    if (slice_equal(view, slice_text("counters"))) {
+    if (slice_equal(view, slice_text("counters")))
         cluster_stats(call);
-    } else if (slice_equal(view, slice_text("clients"))) {
-        client_stats_write_clients(&out, call);
-        client_stats_reply(call, &out);
-    } else if (strip_prefix(&view, "slow/") && read_asker(view, &call->op.credential)) {
-        client_stats_write_slow(call, client_stats_reply);
-    } else {
+    else if (slice_equal(view, slice_text("clients")))
+        stats_clients(call);
+    else if (strip_prefix(&view, "slow/") && read_asker(view, &call->op.credential))
+        stats_slow(call);
+    else
         call_fail_err(call, ERR_NO_ROUTE, "this node has no such figures");
-    }
 }

@@ -47,10 +47,11 @@ static void begin(FILE *out, const char *name, const char *type, const char *hel
     fprintf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }
 
-/* Writes the value of a label, with quotes and backslashes escaped.  Node names appear in labels,
- * and may contain such characters. */
-static void put_label(FILE *out, const char *text)
+/* Begins a line of the metric `name` with its first label, whose value `text` gets its quotes and
+ * backslashes escaped.  Node names appear in labels, and may contain such characters. */
+static void begin_series(FILE *out, const char *name, const char *label, const char *text)
 {
+    fprintf(out, "%s{%s=\"", name, label);
     for (; *text != '\0'; text++) {
         if (*text == '"' || *text == '\\')
             putc('\\', out);
@@ -189,8 +190,7 @@ static void put_status(FILE *out, const struct api *api, const struct collected 
 
     begin(out, "holdfast_info", "gauge",
           "Always 1; the labels name, id, cluster and version identify this node.");
-    fputs("holdfast_info{name=\"", out);
-    put_label(out, api->identity.name);
+    begin_series(out, "holdfast_info", "name", api->identity.name);
     fprintf(out, "\",id=\"%016" PRIx64 "\",cluster=\"%016" PRIx64 "\",version=\"%s\"} 1\n",
             api->identity.id, api->identity.cluster, PACKAGE_VERSION);
     put_gauge(out, "holdfast_is_leader", status->role == RAFT_LEADER,
@@ -251,8 +251,7 @@ static void put_by_member(FILE *out, const struct node_cluster *cluster, const d
 {
     begin(out, name, "gauge", help);
     for (uint32_t i = 0; i < cluster->n; i++) {
-        fprintf(out, "%s{member=\"", name);
-        put_label(out, info_member_label(&cluster->at[i]));
+        begin_series(out, name, "member", info_member_label(&cluster->at[i]));
         fprintf(out, isnan(values[i]) ? "\"} NaN\n" : "\"} %.9g\n", values[i]);
     }
 }
@@ -291,8 +290,7 @@ static void put_member_health(FILE *out, const struct collected *collected)
     for (const struct node_member *member = cluster->at; member < cluster->at + cluster->n;
          member++)
         for (int i = 0; i < DEGRADATIONS; i++) {
-            fputs("holdfast_member_degraded{member=\"", out);
-            put_label(out, info_member_label(member));
+            begin_series(out, "holdfast_member_degraded", "member", info_member_label(member));
             fprintf(out, "\",cause=\"%s\"} %d\n", degradation_name((enum degradation)i),
                     member->measured.degraded >> i & 1);
         }
@@ -391,8 +389,7 @@ static void put_by_identity(FILE *out, const struct client_row *rows, size_t n, 
     for (size_t i = 0; i < n; i++) {
         uint64_t number;
         memcpy(&number, (const char *)&rows[i].counts + at, sizeof number);
-        fprintf(out, "%s{identity=\"", name);
-        put_label(out, rows[i].name);
+        begin_series(out, name, "identity", rows[i].name);
         fprintf(out, "\"} %.15g\n", (double)number * scale_of(unit));
     }
 }
@@ -429,8 +426,8 @@ static void put_tokens(FILE *out, const struct collected *collected, size_t at, 
     for (uint32_t i = 0; i < tokens->n && (i == 0 || collected->cluster.may_operate); i++) {
         uint64_t time_ms;
         memcpy(&time_ms, (const char *)&tokens->at[i] + at, sizeof time_ms);
-        fprintf(out, "%s{identity=\"", name);
-        put_label(out, collected->cluster.may_operate ? tokens->at[i].name : "");
+        begin_series(out, name, "identity",
+                     collected->cluster.may_operate ? tokens->at[i].name : "");
         fprintf(out, "\"} %" PRIu64 "\n", time_ms / 1000);
     }
 }
