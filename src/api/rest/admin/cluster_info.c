@@ -104,7 +104,7 @@ static const char *label_of(const struct node_cluster *cluster, raft_id id)
 }
 
 static void write_weaknesses(struct json *out, const struct node_cluster *cluster,
-                             const struct leader_view *info, uint32_t i)
+                             const struct leader_view *info, uint32_t i, uint32_t *broken_links)
 {
     const struct info_member *member = &info->members[i];
     const char *name = label_of(cluster, member->id);
@@ -121,22 +121,14 @@ static void write_weaknesses(struct json *out, const struct node_cluster *cluste
         snprintf(text, sizeof text, "the link between %s and %s does not work", name,
                  label_of(cluster, info->members[j].id));
         json_text(out, NULL, text);
+        ++*broken_links;
     }
-}
-
-static uint32_t count_broken_links(const struct leader_view *info)
-{
-    uint32_t n = 0;
-    for (uint32_t i = 0; i < info->n; i++)
-        for (uint32_t j = i + 1; j < info->n; j++)
-            if (info->members[i].cut >> j & 1)
-                n++;
-    return n;
 }
 
 static void write_tolerance(struct json *out, const struct node_cluster *cluster,
                             const struct leader_view *info)
 {
+    uint32_t broken_links = 0;
     json_u64_or_null(out, "may_fail", info != NULL, info != NULL ? info->may_fail : 0);
     json_open(out, "must_not_fail", '[');
     for (uint32_t i = 0; info != NULL && i < info->n; i++)
@@ -145,9 +137,9 @@ static void write_tolerance(struct json *out, const struct node_cluster *cluster
     json_close(out, ']');
     json_open(out, "weaknesses", '[');
     for (uint32_t i = 0; info != NULL && i < info->n; i++)
-        write_weaknesses(out, cluster, info, i);
+        write_weaknesses(out, cluster, info, i, &broken_links);
     json_close(out, ']');
-    json_u64(out, "broken_links", info != NULL ? count_broken_links(info) : 0);
+    json_u64(out, "broken_links", broken_links);
 }
 
 /* Writes the cluster version and the state of a rolling upgrade as JSON.  An upgrade is pending as

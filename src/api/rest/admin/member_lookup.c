@@ -29,19 +29,14 @@ static bool matches_text(const struct node_member *member, struct slice text)
                              slice_equal(text, slice_text(member->raft_addr)));
 }
 
-static bool contains_successor_of(const struct matches *matches, const struct node_member *member)
+static bool contains_preferred(const struct matches *matches, const struct node_member *member,
+                               bool prefers_successor)
 {
-    for (uint32_t i = 0; i < matches->n; i++)
-        if (matches->at[i]->replaces == member->id)
+    for (uint32_t i = 0; i < matches->n; i++) {
+        const struct node_member *other = matches->at[i];
+        if (prefers_successor ? other->replaces == member->id : member->replaces == other->id)
             return true;
-    return false;
-}
-
-static bool contains_predecessor_of(const struct matches *matches, const struct node_member *member)
-{
-    for (uint32_t i = 0; i < matches->n; i++)
-        if (member->replaces == matches->at[i]->id)
-            return true;
+    }
     return false;
 }
 
@@ -55,8 +50,7 @@ static struct matches find_matches(const struct node_cluster *cluster,
     for (uint32_t i = 0; i < all.n; i++) {
         /* While a new member (the successor) replaces an old one, both may have the same name and
          * address.  Keep only one of the two. */
-        if (query->prefers_successor ? contains_successor_of(&all, all.at[i])
-                                     : contains_predecessor_of(&all, all.at[i]))
+        if (contains_preferred(&all, all.at[i], query->prefers_successor))
             continue;
         wanted.at[wanted.n++] = all.at[i];
         if (query->joiner_addr != NULL && strcmp(all.at[i]->raft_addr, query->joiner_addr) == 0)
