@@ -86,8 +86,7 @@ static void visit_main(struct call *call)
     const struct api_config *config = &api->config;
 
     if (collected->next_worker == api->n_workers) {
-        collected->has_network = config->network_stats != NULL;
-        if (collected->has_network)
+        if (config->network_stats != NULL)
             config->network_stats(config->arg, &collected->network);
         if (config->tracer != NULL)
             tracer_stats(config->tracer, &collected->tracer);

@@ -28,7 +28,6 @@ struct collected {
     bool has_progress;
     struct network_stats network;
     uint64_t loop_cpu_us;
-    bool has_network;
     uint64_t open, http_cpu_us;
     struct route_counts counts[ROUTES_MAX + 1];
     struct class_counts classes[ROUTE_CLASSES];

@@ -160,7 +160,7 @@ static void reply(struct call *call)
     json_u64(&out, "limit", api->config.connections_max);
     json_u64(&out, "bytes_held_limit", memory_budget(HTTP_BUFFERED_MAX));
     json_close(&out, '}');
-    if (collected->has_network) {
+    if (api->config.network_stats != NULL) {
         open_section(&out, "network", collected);
         json_close(&out, '}');
     } else {

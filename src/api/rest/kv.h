@@ -2,7 +2,6 @@
 #ifndef API_REST_KV_H
 #define API_REST_KV_H
 
-#include <cjson/cJSON.h>
 #include <stddef.h>
 
 struct call;

@@ -535,13 +535,11 @@ static void set_range(struct call *call)
     size_t upper_size = is_key ? upper.size + 1 : upper.size;
     struct watching *watching = memory_new(sizeof *watching + lower.size + upper_size + match.size);
     call->ctx = watching;
-    unsigned char *lower_copy = watching->bounds;
-    unsigned char *upper_copy = lower_copy + lower.size;
+    unsigned char *upper_copy = slice_copy(watching->bounds, lower);
     unsigned char *match_copy = upper_copy + upper_size;
-    slice_copy(lower_copy, lower);
     slice_copy(upper_copy, upper);
     slice_copy(match_copy, match);
-    watching->watch.lower = slice_of(lower_copy, lower.size);
+    watching->watch.lower = slice_of(watching->bounds, lower.size);
     watching->watch.upper = slice_of(upper_copy, upper_size);
     watching->watch.match = slice_of(match_copy, match.size);
 }

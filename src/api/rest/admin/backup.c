@@ -30,7 +30,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { NUMBER_TEXT_MAX = 24, SNAPSHOT_HEADERS = 7 };
+enum { SNAPSHOT_HEADERS = 7 };
 
 /* The state of one download, stored in call->ctx. */
 struct backup {
@@ -114,9 +114,9 @@ static void begin_stream(struct call *call)
     struct backup *backup = call->ctx;
     const struct snapshot_info *info = &backup->file.info;
     const struct http_stream_events events = { read_chunk, on_close, call };
-    char index[NUMBER_TEXT_MAX], term[NUMBER_TEXT_MAX], revision[NUMBER_TEXT_MAX],
-        keys[NUMBER_TEXT_MAX];
-    char digest[NUMBER_TEXT_MAX], checksum[NUMBER_TEXT_MAX], name[96];
+    char index[TEXT_NUMBER_MAX], term[TEXT_NUMBER_MAX], revision[TEXT_NUMBER_MAX],
+        keys[TEXT_NUMBER_MAX];
+    char digest[TEXT_NUMBER_MAX], checksum[TEXT_NUMBER_MAX], name[96];
 
     snprintf(digest, sizeof digest, "%016" PRIx64, info->digest);
     snprintf(checksum, sizeof checksum, "%016" PRIx64, info->checksum);

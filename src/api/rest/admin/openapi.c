@@ -18,6 +18,7 @@
 #include <api/respond.h>
 #include <api/rest/admin/handlers.h>
 #include <base/encoding/json.h>
+#include <base/encoding/json_tree.h>
 #include <base/err.h>
 #include <base/panic.h>
 #include <base/slice.h>
@@ -32,11 +33,6 @@ static const unsigned char OPENAPI_JSON[] = {
 };
 
 enum { WORD_MAX = 128 };
-
-static const char *text_of(const cJSON *object, const char *name)
-{
-    return cJSON_GetStringValue(cJSON_GetObjectItem(object, name));
-}
 
 static cJSON *get_or_add_object(cJSON *parent, const char *name)
 {
@@ -122,7 +118,7 @@ static void add_operation(cJSON *paths, const struct route *route, const cJSON *
     /* The URL path normally comes from `route->label`, which has the form "METHOD path".  But one
      * route may serve several URL paths, such as .../promote and .../replace.  Each then has its
      * own `entry` in src/api/openapi.json, whose "path" member is used instead. */
-    const char *variant = text_of(entry, "path");
+    const char *variant = tree_text(entry, "path");
     char method[WORD_MAX], path[WORD_MAX];
     int n = sscanf(route->label, "%127s %127[^?]", method, path);
     ASSERT(n == 2);
@@ -132,7 +128,7 @@ static void add_operation(cJSON *paths, const struct route *route, const cJSON *
     cJSON *operation =
         get_or_add_object(get_or_add_object(paths, variant != NULL ? variant : path), method);
     cJSON_AddStringToObject(operation, "operationId", entry->string);
-    cJSON_AddStringToObject(operation, "summary", text_of(entry, "summary"));
+    cJSON_AddStringToObject(operation, "summary", tree_text(entry, "summary"));
     if (route->needs == NEEDS_PROBE || route->needs == NEEDS_NOTHING ||
         route->needs == NEEDS_OPTIONAL)
         cJSON_AddArrayToObject(operation, "security");
@@ -158,7 +154,7 @@ static char *describe(const struct api *api)
     for (size_t i = 0; i < api->n_routes; i++) {
         cJSON_ArrayForEach(entry, operations)
         {
-            if (strcmp(text_of(entry, "route"), api->routes[i].label) == 0)
+            if (strcmp(tree_text(entry, "route"), api->routes[i].label) == 0)
                 add_operation(get_or_add_object(document, "paths"), &api->routes[i], entry);
         }
     }

@@ -173,20 +173,16 @@ static void on_count_read(struct call *call)
     }
 }
 
-static void fail_overlap(struct call *call, struct slice other)
-{
-    call_reject(call, ERR_QUOTA_OVERLAP,
-                "a key can have only one quota: change that one, or remove it first with "
-                "holdfast quota delete",
-                "the prefix %s overlaps %s, which has a quota",
-                problem_quote(call_path_rest(call)).text, problem_quote(other).text);
-}
-
 static void on_set(struct call *call)
 {
     const struct command_result *result = op_write_result(&call->op);
     if (result != NULL && result->err == ERR_QUOTA_OVERLAP) {
-        fail_overlap(call, result->failed_quota.prefix);
+        call_reject(call, ERR_QUOTA_OVERLAP,
+                    "a key can have only one quota: change that one, or remove it first with "
+                    "holdfast quota delete",
+                    "the prefix %s overlaps %s, which has a quota",
+                    problem_quote(call_path_rest(call)).text,
+                    problem_quote(result->failed_quota.prefix).text);
     } else if (result != NULL && result->err == ERR_TOO_LARGE) {
         call_reject(call, ERR_TOO_LARGE,
                     "delete one with holdfast quota delete, or cover several by a shorter prefix",
