@@ -6,8 +6,8 @@
 #include <base/encoding/text.h>
 #include <base/os/clock.h>
 #include <base/os/descriptors.h>
-#include <base/panic.h>
 #include <base/slice.h>
+#include <base/text_stream.h>
 #include <cli/commands.h>
 #include <cli/session/client_flags.h>
 #include <cli/session/output.h>
@@ -168,10 +168,9 @@ static void draw(const char *text)
     struct winsize window = { 0 };
     ioctl(STDOUT_FILENO, TIOCGWINSZ, &window);
     size_t rows = window.ws_row > 2 ? window.ws_row - 1u : 23; /* The cursor takes the last. */
-    size_t columns = window.ws_col > 1 ? window.ws_col - 1u : 79, n_lines = 0, size;
-    char *frame;
-    FILE *out = open_memstream(&frame, &size);
-    require_memory(out != NULL);
+    size_t columns = window.ws_col > 1 ? window.ws_col - 1u : 79, n_lines = 0;
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     for (const char *at = text; (at = strchr(at, '\n')) != NULL; at++)
         n_lines++;
     fputs("\033[H\033[?7l", out); /* Without wrapping, in case some characters are wide. */
@@ -187,18 +186,16 @@ static void draw(const char *text)
         text += line.size + 1;
     }
     fputs("\033[J\033[?7h", out);
-    require_memory(fclose(out) == 0);
-    descriptors_write_all(STDOUT_FILENO, frame, size);
+    char *frame = text_stream_close(&stream);
+    descriptors_write_all(STDOUT_FILENO, frame, stream.size);
     free(frame);
 }
 
 /* `answer` is from the time `at_ms`, and `latest` is the result of the latest attempt. */
 static void show(const cJSON *answer, uint64_t at_ms, const struct holdfast_result *latest)
 {
-    char *text;
-    size_t size;
-    FILE *out = open_memstream(&text, &size);
-    require_memory(out != NULL);
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     fprintf(out, "the %" PRIu64 "s before %.19sZ; Ctrl-C ends\n", tree_number(answer, "seconds", 0),
             TIME_TEXT(at_ms));
     if (latest->error != HOLDFAST_OK)
@@ -207,9 +204,8 @@ static void show(const cJSON *answer, uint64_t at_ms, const struct holdfast_resu
     print_started(out, "", answer);
     fputc('\n', out);
     print_clients(out, answer);
-    require_memory(fclose(out) == 0);
-    draw(text);
-    free(text);
+    draw(text_stream_close(&stream));
+    free(stream.text);
 }
 
 /* Takes over `result`, which is a success. */

@@ -12,6 +12,7 @@
 #include <base/os/random.h>
 #include <base/progress_report.h>
 #include <base/slice.h>
+#include <base/text_stream.h>
 #include <cli/bench/bench.h>
 #include <cli/bench/bench_load.h>
 #include <cli/bench/bench_report.h>
@@ -36,8 +37,7 @@ enum { SECONDS_DEFAULT = 10, SHOW_EVERY_US = 1000 * 1000, BATCH_ATTEMPTS_MAX = 5
 static atomic_bool interrupted;
 /* The message for a second interrupt.  It is formatted in advance, because a signal handler may
  * call write() but not printf(). */
-static char *abort_message;
-static size_t abort_message_size;
+static struct text_stream abort_message;
 
 static void on_interrupt(int number)
 {
@@ -45,7 +45,7 @@ static void on_interrupt(int number)
      * second, because a closed terminal may send it twice. */
     if (!atomic_exchange(&interrupted, true) || number == SIGHUP)
         return;
-    ssize_t written = write(STDERR_FILENO, abort_message, abort_message_size);
+    ssize_t written = write(STDERR_FILENO, abort_message.text, abort_message.size);
     (void)written;
     interrupt_exit(number);
 }
@@ -292,15 +292,15 @@ int client_bench(struct session *session, int argc, char **argv)
     memset(value, 'v', bench.plan.value_size);
     bench.value = holdfast_bytes(value, bench.plan.value_size);
     bench.written = memory_new_array(bench.plan.keys, 1);
-    FILE *out = open_memstream(&abort_message, &abort_message_size);
+    FILE *out = text_stream_open(&abort_message);
     fputs("\nholdfast: aborted; ", out);
     bench_print_leftover_keys(out, &bench);
-    fclose(out);
+    text_stream_close(&abort_message);
     atomic_store(&interrupted, false);
     interrupt_catch(on_interrupt);
     status = run(&bench, session);
     interrupt_restore();
-    free(abort_message);
+    free(abort_message.text);
     free(bench.written);
     free(value);
     return status;

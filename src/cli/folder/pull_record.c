@@ -6,7 +6,7 @@
 #include <base/os/descriptors.h>
 #include <base/os/random.h>
 #include <base/os/text_file.h>
-#include <base/panic.h>
+#include <base/text_stream.h>
 #include <cli/folder/beneath.h>
 #include <cli/folder/file_attributes.h>
 #include <cli/folder/folder_read.h>
@@ -78,11 +78,9 @@ static bool is_claimed(const struct listed *item)
 
 static struct blob *text_of(const struct pull_record *record, const struct listing *names)
 {
-    char *bytes;
-    size_t size;
     struct slice last_prefix = {};
-    FILE *out = open_memstream(&bytes, &size);
-    require_memory(out != NULL);
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     for (size_t i = 0; i < names->n; i++)
         if (is_claimed(&names->items[i]))
             print_item(out, &names->items[i], blob_slice(record->own.root), &last_prefix);
@@ -91,8 +89,8 @@ static struct blob *text_of(const struct pull_record *record, const struct listi
         if (!is_claimed(listing_find(names, other->name)))
             print_item(out, other, blob_slice(other->value), &last_prefix);
     }
-    require_memory(!ferror(out) && fclose(out) == 0);
-    struct blob *text = blob_copy(slice_of(bytes, size));
+    char *bytes = text_stream_close(&stream);
+    struct blob *text = blob_copy(slice_of(bytes, stream.size));
     free(bytes);
     return text;
 }

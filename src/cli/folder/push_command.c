@@ -10,8 +10,8 @@
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
 #include <base/limits.h>
-#include <base/panic.h>
 #include <base/progress_report.h>
+#include <base/text_stream.h>
 #include <cli/commands.h>
 #include <cli/folder/comparison.h>
 #include <cli/folder/folder_read.h>
@@ -239,18 +239,16 @@ static bool cluster_can_undo(const struct push *push)
 
 static char *undo_command(const struct push *push)
 {
-    char *text = NULL, any[] = "";
-    size_t size;
+    char any[] = "";
     struct session with_prefix = *push->session;
     with_prefix.flags.prefix = any;
-    FILE *out = open_memstream(&text, &size);
-    require_memory(out != NULL);
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     if (push->comparison->undo_reverts_later_changes)
         client_print_revert(out, &with_prefix, "--to", push->first_revision - 1, push->prefix);
     else
         client_print_revert(out, &with_prefix, "--undo", push->first_revision, push->prefix);
-    require_memory(fclose(out) == 0);
-    return text;
+    return text_stream_close(&stream);
 }
 
 /* What frees room under a quota goes before what needs room.  The caller frees the array. */

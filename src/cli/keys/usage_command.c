@@ -4,8 +4,8 @@
 #include <base/config/command_line.h>
 #include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
-#include <base/panic.h>
 #include <base/slice.h>
+#include <base/text_stream.h>
 #include <cli/admin/quota_command.h>
 #include <cli/commands.h>
 #include <cli/keys/kv_commands.h>
@@ -92,16 +92,14 @@ static struct holdfast_result *read_document(struct session *session, const char
                                                  [HOLDFAST_LEASE] = "lease",
                                                  [HOLDFAST_STALE] = "stale" };
     const struct holdfast_call *call = &session->call;
-    char *target = NULL;
-    size_t size = 0;
-    FILE *out = open_memstream(&target, &size);
-    require_memory(out != NULL);
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     fprintf(out, "%sconsistency=%s", path, consistencies[call->consistency]);
     if (call->max_stale_ms > 0)
         fprintf(out, "&max_stale=%" PRIu64 "ms", (uint64_t)call->max_stale_ms);
     if (call->min_revision > 0)
         fprintf(out, "&min_revision=%" PRIu64, call->min_revision);
-    require_memory(fclose(out) == 0);
+    char *target = text_stream_close(&stream);
     struct holdfast_result *result = holdfast_document(session->db, target, call);
     free(target);
     return result;

@@ -13,6 +13,7 @@
 #include <base/os/secret_file.h>
 #include <base/panic.h>
 #include <base/slice.h>
+#include <base/text_stream.h>
 #include <cli/session/split_words.h>
 #include <tools/connect.h>
 
@@ -161,10 +162,8 @@ static char *name_commands(const char *hint)
         { "POST /leases ", "holdfast lease grant " },
     };
     enum { N = sizeof commands / sizeof commands[0] };
-    char *text = NULL;
-    size_t size;
-    FILE *out = open_memstream(&text, &size);
-    require_memory(out != NULL);
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     while (*hint != '\0') {
         size_t i = 0;
         while (i < N && strncmp(hint, commands[i][0], strlen(commands[i][0])) != 0)
@@ -175,8 +174,7 @@ static char *name_commands(const char *hint)
             fputc(*hint, out);
         hint += i < N ? strlen(commands[i][0]) : 1;
     }
-    require_memory(fclose(out) == 0);
-    return text;
+    return text_stream_close(&stream);
 }
 
 int client_fail(struct session *session, struct holdfast_result *result)

@@ -4,8 +4,8 @@
 #include <base/blob.h>
 #include <base/config/command_line.h>
 #include <base/encoding/text.h>
-#include <base/panic.h>
 #include <base/slice.h>
+#include <base/text_stream.h>
 #include <cli/session/output.h>
 
 #include <ctype.h>
@@ -83,13 +83,10 @@ static bool is_ambient(const char *name)
 
 static char *quoted(struct holdfast_bytes key)
 {
-    char *text = NULL;
-    size_t size;
-    FILE *out = open_memstream(&text, &size);
-    require_memory(out != NULL);
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     text_quote(out, slice_of(key.data, key.size), SHOWN_BYTES_MAX);
-    require_memory(fclose(out) == 0);
-    return text;
+    return text_stream_close(&stream);
 }
 
 /* Returns NULL if `rest` is not ASCII. */

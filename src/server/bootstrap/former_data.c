@@ -20,7 +20,7 @@
 
 #include <base/encoding/text.h>
 #include <base/limits.h>
-#include <base/panic.h>
+#include <base/text_stream.h>
 #include <server/directory/directory_advice.h>
 #include <storage/datadir/data_directory.h>
 #include <storage/datadir/directory_facts.h>
@@ -267,14 +267,11 @@ static void search_all(struct search *search)
 
 static char *remove_command(const char *path)
 {
-    char *command;
-    size_t size;
-    FILE *out = open_memstream(&command, &size);
-    require_memory(out != NULL);
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     fputs("rm", out);
     text_shell_path(out, " ", path);
-    fclose(out);
-    return command;
+    return text_stream_close(&stream);
 }
 
 /* `search` has found traces of earlier data, which keep the node from creating an empty cluster.

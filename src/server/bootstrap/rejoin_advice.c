@@ -14,8 +14,8 @@
 #include <base/encoding/text.h>
 #include <base/limits.h>
 #include <base/log.h>
-#include <base/panic.h>
 #include <base/slice.h>
+#include <base/text_stream.h>
 #include <node/node.h>
 #include <server/bootstrap/join.h>
 #include <server/directory/directory_advice.h>
@@ -114,10 +114,8 @@ static void print_edit_command(FILE *out, const char *config, struct cluster_ent
 static char *start_command(const struct process *process, char *before, struct cluster_entry entry)
 {
     const char *unit = systemd_unit(), *config = process->options.config;
-    char *text;
-    size_t size;
-    FILE *out = open_memstream(&text, &size);
-    require_memory(out != NULL);
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     bool is_service = unit != NULL && config[0] != '\0';
     /* The edit comes first, because it can be repeated.  So the whole command still works after an
      * attempt in which sudo has covered only its first part. */
@@ -134,8 +132,7 @@ static char *start_command(const struct process *process, char *before, struct c
     } else {
         print_server_command(out, process, entry);
     }
-    fclose(out);
-    return text;
+    return text_stream_close(&stream);
 }
 
 /* Returns the command that treats the data, or NULL. */

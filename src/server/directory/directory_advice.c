@@ -9,8 +9,8 @@
 #include <base/config/values.h>
 #include <base/encoding/text.h>
 #include <base/os/clock.h>
-#include <base/panic.h>
 #include <base/slice.h>
+#include <base/text_stream.h>
 #include <server/directory/mount_check.h>
 #include <storage/datadir/directory_access.h>
 #include <storage/datadir/directory_facts.h>
@@ -48,10 +48,9 @@ static void retired_path(const char *path, char out[ASIDE_PATH_MAX])
 static char *move_command(const char *path,
                           void (*choose_target)(const char *path, char out[ASIDE_PATH_MAX]))
 {
-    char inner[DATA_PATH_MAX], aside[ASIDE_PATH_MAX], *text;
-    size_t size;
-    FILE *out = open_memstream(&text, &size);
-    require_memory(out != NULL);
+    char inner[DATA_PATH_MAX], aside[ASIDE_PATH_MAX];
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     if (server_is_movable(path)) {
         choose_target(path, aside);
         fputs("mv -T", out);
@@ -69,8 +68,7 @@ static char *move_command(const char *path,
         }
     }
     text_shell_path(out, " ", aside);
-    fclose(out);
-    return text;
+    return text_stream_close(&stream);
 }
 
 char *server_aside_command(const char *path)
@@ -86,32 +84,28 @@ char *server_retire_command(const char *path)
 /* The new name includes the current time, which makes a clash with an earlier rename unlikely. */
 char *server_remote_aside_command(const char *path)
 {
-    char aside[ASIDE_PATH_MAX], *text;
-    size_t size;
-    FILE *out = open_memstream(&text, &size);
-    require_memory(out != NULL);
+    char aside[ASIDE_PATH_MAX];
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     snprintf(aside, sizeof aside, "%s.old%" PRIu64, path, clock_wall_ms() / 1000);
     fputs("mv -T", out);
     text_shell_path(out, " ", path);
     text_shell_path(out, " ", aside);
-    fclose(out);
-    return text;
+    return text_stream_close(&stream);
 }
 
 char *server_tool_command(const char *tool, const char *path)
 {
-    char parent[DATA_PATH_MAX], name[DATA_PATH_MAX], *text;
-    size_t size;
-    FILE *out = open_memstream(&text, &size);
-    require_memory(out != NULL);
+    char parent[DATA_PATH_MAX], name[DATA_PATH_MAX];
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     snprintf(parent, sizeof parent, "%s", path);
     snprintf(name, sizeof name, "%s", path);
     fprintf(out, "holdfast %s --data-dir", tool);
     text_shell_path(out, " ", dirname(parent));
     fputs(" --id", out);
     text_shell_word(out, " ", slice_text(basename(name)), false);
-    fclose(out);
-    return text;
+    return text_stream_close(&stream);
 }
 
 /* ---- reading the other members' addresses from a data directory */

@@ -4,7 +4,7 @@
 
 #include <base/encoding/json_tree.h>
 #include <base/encoding/text.h>
-#include <base/panic.h>
+#include <base/text_stream.h>
 #include <tools/quota_row.h>
 
 #include <cjson/cJSON.h>
@@ -23,18 +23,15 @@ static void print_prefix(FILE *out, const struct quota_row *row)
 
 static void warn(struct report *report, const struct quota_row *row)
 {
-    char *advice = NULL, *text = NULL;
-    size_t size = 0;
-    FILE *out = open_memstream(&advice, &size);
-    require_memory(out != NULL);
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     fputs("delete keys, or raise it with holdfast quota set; to see what takes the space: "
           "holdfast usage",
           out);
     print_prefix(out, row);
-    require_memory(fclose(out) == 0);
+    char *advice = text_stream_close(&stream);
 
-    out = open_memstream(&text, &size);
-    require_memory(out != NULL);
+    out = text_stream_open(&stream);
     text_quote(out, quota_row_name(row), row->name_size);
     fprintf(out, " has used %" PRIu64 "%% of its quota: %s", quota_row_percent(row),
             SIZE_TEXT(row->bytes));
@@ -43,9 +40,8 @@ static void warn(struct report *report, const struct quota_row *row)
     fprintf(out, ", %s", COUNTED(row->keys, "key"));
     if (row->max_keys > 0)
         fprintf(out, " of %" PRIu64, row->max_keys);
-    require_memory(fclose(out) == 0);
-    warning(report, "quota", advice, "%s", text);
-    free(text);
+    warning(report, "quota", advice, "%s", text_stream_close(&stream));
+    free(stream.text);
     free(advice);
 }
 

@@ -1,7 +1,7 @@
 /* directory_check.c - helpers for doctor's checks of a data directory. */
 #include <tools/doctor/directory/directory_check.h>
 
-#include <base/panic.h>
+#include <base/text_stream.h>
 #include <tools/offline.h>
 
 #include <stdio.h>
@@ -18,14 +18,11 @@ void directory_check_catch_faults(const struct directory_check *check, enum read
 {
     struct report buffered = { .json = check->report->json };
     const char *name = which == READONLY_LOG ? "log" : "state";
-    char *line = NULL;
-    size_t size;
-    buffered.out = open_memstream(&line, &size);
-    require_memory(buffered.out != NULL);
+    struct text_stream line;
+    buffered.out = text_stream_open(&line);
     problem(&buffered, name, check->advice,
             "a page of %.200s/%s cannot be read: the file is damaged or truncated", check->path,
             name);
-    fclose(buffered.out);
-    offline_catch_faults(line);
-    free(line);
+    offline_catch_faults(text_stream_close(&line));
+    free(line.text);
 }

@@ -5,9 +5,9 @@
 #include <base/blob.h>
 #include <base/encoding/text.h>
 #include <base/err.h>
-#include <base/panic.h>
 #include <base/progress_report.h>
 #include <base/slice.h>
+#include <base/text_stream.h>
 #include <statemachine/statemachine_checks.h>
 #include <statemachine/statemachine_leases.h>
 #include <storage/datadir/data_directory.h>
@@ -38,11 +38,9 @@ struct state_check {
 static void report_row(struct state_check *check, const char *what, struct slice key,
                        const char *damage)
 {
-    char *quoted = NULL;
-    size_t size;
-    FILE *text = open_memstream(&quoted, &size);
-    text_quote(text, key, KEY_SHOWN_MAX);
-    fclose(text);
+    struct text_stream stream;
+    text_quote(text_stream_open(&stream), key, KEY_SHOWN_MAX);
+    char *quoted = text_stream_close(&stream);
     problem(check->report, "state", check->advice, "the %s %s %s", what, quoted, damage);
     free(quoted);
 }
@@ -99,17 +97,14 @@ static void report_damaged_changes(struct state_check *check, struct readonly *s
 /* The caller frees the result. */
 static char *repair_advice(const char *path)
 {
-    char *advice;
-    size_t size;
-    FILE *out = open_memstream(&advice, &size);
-    require_memory(out != NULL);
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     if (data_directory_check_due(path) != CHECK_REQUESTED) {
         text_shell_path(out, "run `touch ", path);
         fputs("/" CHECK_FILE "`, and ", out);
     }
     fputs("restart the node: it repairs itself from another member", out);
-    require_memory(fclose(out) == 0);
-    return advice;
+    return text_stream_close(&stream);
 }
 
 void doctor_check_state(struct directory_check *directory)
