@@ -3,6 +3,7 @@
 
 #include <base/encoding/text.h>
 #include <base/panic.h>
+#include <base/text_stream.h>
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -85,18 +86,15 @@ static size_t print_blank(FILE *out, const char *text, const struct blanks *blan
 
 char *situation_advice(enum situation situation, struct blanks blanks)
 {
-    char *text;
-    size_t size;
-    FILE *out = open_memstream(&text, &size);
-    require_memory(out != NULL);
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     for (const char *at = SITUATIONS[situation].advice; *at != '\0';) {
         if (at[0] == '{' && at[1] >= 'A' && at[1] <= 'Z')
             at += print_blank(out, at, &blanks);
         else
             fputc(*at++, out);
     }
-    fclose(out);
-    return text;
+    return text_stream_close(&stream);
 }
 
 char *situation_append_advice(char *out, size_t size, enum situation situation,

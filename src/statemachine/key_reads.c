@@ -32,7 +32,6 @@
 #include <statemachine/statemachine_leases.h>
 #include <statemachine/statemachine_private.h>
 #include <statemachine/statemachine_reads.h>
-#include <statemachine/txn/operation.h>
 #include <storage/state_store.h>
 #include <wire/command/command.h>
 #include <wire/command/command_program.h>
@@ -201,7 +200,7 @@ static enum err refuse_if_in_range(void *arg, struct slice key)
     const struct overdue_search *search = arg;
     work_spend(search->work, search->n_ops);
     for (const struct kv_op *op = search->ops; op < search->ops + search->n_ops; op++)
-        if (is_deferred_range(op) && operation_covers(op, key))
+        if (is_deferred_range(op) && kv_op_covers(op, key))
             return ERR_OVERDUE;
     return OK;
 }

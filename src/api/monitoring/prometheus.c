@@ -22,8 +22,8 @@
 #include <base/histogram.h>
 #include <base/limits.h>
 #include <base/overload.h>
-#include <base/panic.h>
 #include <base/slice.h>
+#include <base/text_stream.h>
 #include <node/node.h>
 #include <node/obstacle.h>
 #include <node/op.h>
@@ -506,10 +506,8 @@ static void reply(struct call *call)
 {
     const struct api *api = call->worker->api;
     const struct collected *collected = call->ctx;
-    char *text = NULL;
-    size_t size = 0;
-    FILE *out = open_memstream(&text, &size);
-    require_memory(out != NULL);
+    struct text_stream stream;
+    FILE *out = text_stream_open(&stream);
     put_status(out, api, collected);
     put_members(out, collected);
     put_member_health(out, collected);
@@ -525,8 +523,8 @@ static void reply(struct call *call)
     put_peer_failures(out, collected);
     put_methods(out, collected);
     put_process(out, call_now_ms(call) - api->started_ms);
-    require_memory(fclose(out) == 0);
-    call_reply(call, 200, "text/plain; version=0.0.4; charset=utf-8", slice_of(text, size));
+    char *text = text_stream_close(&stream);
+    call_reply(call, 200, "text/plain; version=0.0.4; charset=utf-8", slice_of(text, stream.size));
     free(text);
 }
 

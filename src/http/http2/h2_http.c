@@ -8,6 +8,7 @@
 
 #include <base/encoding/text.h>
 #include <base/panic.h>
+#include <base/text_stream.h>
 #include <http/http.h>
 #include <http/http2/h2_stream.h>
 #include <http/request/head_check.h>
@@ -181,8 +182,7 @@ static bool check_head(struct h2_stream *stream, struct rejection *rejection)
     const struct http_config *config = &h2_server_of(stream)->config;
     const nghttp2_nv status_continue = HEADER(":status", "100");
     struct head head;
-    char *text = NULL;
-    size_t size = 0;
+    struct text_stream http1;
     if (stream->header_status == 400)
         return rejection_bad(rejection, "a header is invalid");
     if (stream->header_status != 0)
@@ -190,11 +190,9 @@ static bool check_head(struct h2_stream *stream, struct rejection *rejection)
                              "the headers are limited to %zu bytes", config->headers_max);
     if (*header(stream, ":path") != '/') /* The other forms of a target belong to HTTP/1. */
         return rejection_bad(rejection, "the path must begin with '/', as in /kv/hello");
-    FILE *out = open_memstream(&text, &size);
-    require_memory(out != NULL);
-    write_as_http1(out, stream);
-    require_memory(fclose(out) == 0);
-    bool valid = head_check((const unsigned char *)text, size, config->body_max, &head, rejection);
+    write_as_http1(text_stream_open(&http1), stream);
+    unsigned char *text = (unsigned char *)text_stream_close(&http1);
+    bool valid = head_check(text, http1.size, config->body_max, &head, rejection);
     free(text);
     if (!valid)
         return false;

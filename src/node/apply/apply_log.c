@@ -26,7 +26,6 @@
 #include <statemachine/statemachine_reads.h>
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 enum {
     /* An idle node flushes its applied changes to disk early, without waiting for the flush

@@ -1,20 +1,8 @@
 /* node_private.h - `struct node`, the state that the modules of src/node share.
  *
  * Each module has a header with its contract, and keeps its private state behind a pointer in
- * struct node.  A module calls only modules that are further down in this list:
- *
- *   node.c        creates and frees the node
- *   tasks.c       runs the modules in each iteration of the event loop
- *   events.c      passes events between the modules
- *   op_dispatch.c hands client requests to the modules
- *   inbox.c       dispatches the messages of other nodes
- *   requests/     client requests: authorization, writes, reads, leases, watches
- *   membership/   configurations, learner promotion, peer identity
- *   snapshot/     sends and fetches snapshots; backups; defragmentation
- *   health/       diverged data, degraded nodes, measured latencies, scrubs, repairs
- *   space/        disk space: what may be written, and what happens when it runs out
- *   replication/  drives the Raft core; writes, applies and compacts the log
- *   peers.c       the table of other nodes
+ * struct node.  The files at the top of src/node call the modules, and a module calls only those
+ * below it in the tables of docs/ARCHITECTURE.md.
  *
  * As exceptions, any module may read the configurations and the free disk space, and may ask
  * modes.h what the node is allowed to do.  Only the event loop's thread uses struct node, apart

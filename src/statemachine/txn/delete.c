@@ -69,7 +69,7 @@ static enum err delete_if_in_range(const struct operation_context *ctx, struct s
 {
     struct mvcc *mvcc = &ctx->sm->mvcc;
     struct version before;
-    if (!operation_covers(ctx->op, key))
+    if (!kv_op_covers(ctx->op, key))
         return OK;
     if (operation_count_read(ctx, WORK_LOOKUP + key_extra_work(key)) != OK)
         return ERR_TOO_LARGE;

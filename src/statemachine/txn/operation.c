@@ -60,18 +60,12 @@ enum err operation_report_time_left(const struct operation_context *ctx, uint64_
                                    ctx->work);
 }
 
-bool operation_covers(const struct kv_op *range, struct slice key)
-{
-    return range->scope == SCOPE_PREFIX ? slice_has_prefix(key, range->key)
-                                        : kv_range_contains(range->key, range->end, key);
-}
-
 bool operation_is_hidden(const struct operation_context *ctx, struct slice key, uint64_t revision)
 {
     const struct program_state *program = ctx->program;
     for (uint32_t i = 0; i < program->n_hidden; i++)
         if (revision <= program->revision &&
-            operation_covers(&ctx->command->ops[program->hidden[i]], key))
+            kv_op_covers(&ctx->command->ops[program->hidden[i]], key))
             return true;
     return false;
 }

@@ -89,9 +89,6 @@ MUST_CHECK enum err operation_count_result(const struct operation_context *ctx, 
  * (own_leases.h).  Does nothing for other leases. */
 MUST_CHECK enum err operation_report_time_left(const struct operation_context *ctx, uint64_t lease);
 
-/* Returns true if `key` is in the range or has the prefix of the operation `range`. */
-bool operation_covers(const struct kv_op *range, struct slice key);
-
 /* Returns true if `key` is still stored, but counts as deleted by one of this transaction's range
  * deletes.  `revision` is the revision of the key's last change.
  *

@@ -274,10 +274,8 @@ static enum err undo_revision(const struct operation_context *ctx)
             return err == ERR_NOT_FOUND ? OK : err;
         }
         program->next_change++;
-        bool is_selected = op->scope == SCOPE_KEY ? slice_equal(change.key, op->key)
-                                                  : operation_covers(op, change.key);
         bool is_first_change_of_key = change.previous.revision < at.revision;
-        if (is_selected && is_first_change_of_key)
+        if (kv_op_covers(op, change.key) && is_first_change_of_key)
             err = undo_key(ctx, &change);
     }
     return err;

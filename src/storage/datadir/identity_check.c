@@ -20,7 +20,6 @@
 #include <wire/node_identity.h>
 
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
 /* The node's identity is stored as metadata rows, such as its name and its cluster's id.  These are

@@ -26,6 +26,7 @@
 
 #include <base/blob.h>
 #include <base/slice.h>
+#include <wire/kv.h>
 
 enum kv_op_type {
     KV_SET = 1,
@@ -234,6 +235,15 @@ struct kv_op {
      * only if it fails. */
     uint16_t skip;
 };
+
+/* Returns true if `key` is the key of `op`, has its prefix, or is in its range. */
+static inline bool kv_op_covers(const struct kv_op *op, struct slice key)
+{
+    if (op->scope == SCOPE_KEY)
+        return slice_equal(key, op->key);
+    return op->scope == SCOPE_PREFIX ? slice_has_prefix(key, op->key)
+                                     : kv_range_contains(op->key, op->end, key);
+}
 
 static inline bool kv_op_writes(const struct kv_op *op)
 {

@@ -22,7 +22,6 @@
 
 #include <cjson/cJSON.h>
 #include <event2/event.h>
-#include <stdio.h>
 
 enum { READ_AGAIN_US = 50 * 1000 };
 

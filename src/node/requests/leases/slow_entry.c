@@ -9,7 +9,6 @@
 #include <statemachine/statemachine_leases.h>
 #include <wire/command/command.h>
 #include <wire/command/command_program.h>
-#include <wire/kv.h>
 #include <wire/log_record.h>
 
 /* Either a lease or a lock's key, and whether the entry may affect it. */
@@ -21,12 +20,8 @@ struct subject {
 
 static bool may_change_lock(const struct kv_op *op, struct slice key)
 {
-    if (!kv_op_writes(op) || op->type == KV_REVERT) /* A revert skips the keys of locks. */
-        return false;
-    if (op->scope == SCOPE_KEY)
-        return slice_equal(key, op->key);
-    return op->scope == SCOPE_PREFIX ? slice_has_prefix(key, op->key)
-                                     : kv_range_contains(op->key, op->end, key);
+    /* A revert skips the keys of locks. */
+    return kv_op_writes(op) && op->type != KV_REVERT && kv_op_covers(op, key);
 }
 
 static bool examine(void *arg, raft_index index, struct slice bytes)

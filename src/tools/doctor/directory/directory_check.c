@@ -4,7 +4,6 @@
 #include <base/text_stream.h>
 #include <tools/offline.h>
 
-#include <stdio.h>
 #include <stdlib.h>
 
 const char *directory_check_advice(struct directory_check *check)
