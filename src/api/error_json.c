@@ -8,6 +8,7 @@
 #include <string.h>
 
 static const char GENERAL_HINT[] = "see holdfast-api(7)";
+/* NOLINTBEGIN(bugprone-suspicious-missing-comma): each row names its index. */
 static const char *const hints[ERR_COUNT] = {
     [ERR_TOO_LARGE] = "holdfast-api(7) lists the limits",
     [ERR_KEY_NOT_FOUND] = "GET /kv?prefix= lists all keys",
@@ -28,12 +29,11 @@ static const char *const hints[ERR_COUNT] = {
     [ERR_QUORUM_AT_RISK] = "holdfast member lists the voters and when each was last heard from",
     [ERR_NOT_FINALIZED] = "holdfast upgrade status shows which members are ready",
     [ERR_MEMBER_OUTDATED] =
-        "start each member that is down, and restart each outdated one with the "
-        "new program, or remove it; see holdfast upgrade status",
+        "start each member that is down, and restart each outdated one with the new program, or "
+        "remove it; see holdfast upgrade status",
     [ERR_NO_ROUTE] = "GET / lists the available paths",
     [ERR_CONDITION_FAILED] =
-        "read the key again and, if the write still applies, retry with its current "
-        "revision",
+        "read the key again and, if the write still applies, retry with its current revision",
     [ERR_OVERLOADED] = "try again in a second, and reduce the load",
     [ERR_NO_LEADER] =
         "try again shortly; more than half of the members must be running and connected "
@@ -51,6 +51,7 @@ static const char *const hints[ERR_COUNT] = {
     [ERR_TIMEOUT] = "try again, or allow more time with ?timeout=, up to the node's --max-timeout",
     [ERR_INTERNAL] = "see the node's log",
 };
+/* NOLINTEND(bugprone-suspicious-missing-comma) */
 
 /* Returns the problem's own hint if it has one, and otherwise a default hint. */
 static const char *hint_of(const struct problem *problem, enum outcome outcome, bool has_key)

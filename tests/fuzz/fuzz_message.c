@@ -41,7 +41,8 @@ static void check_program(struct arena *arena, Etcd__TxnRequest *txn)
     static struct kv_op ops[BATCH_OPS_MAX];
     struct program program = { .arena = arena };
     struct command command;
-    if (txn_compile(&program, &(Etcd__RequestOp){ .request_txn = txn }).code != GRPC_OK)
+    program.request = (Etcd__RequestOp){ .request_txn = txn };
+    if (txn_compile(&program).code != GRPC_OK)
         return;
     struct blob *bytes = command_encode_program(program.ops, (uint32_t)program.n_ops);
     FUZZ_MUST(command_decode(blob_slice(bytes), ops, &command) == OK && command.n == program.n_ops);

@@ -183,7 +183,9 @@ class Locks(SharedCluster):
             holder = take(leader, name, "first")
             waiter = self.send(follower, f"/locks/{name}?ttl=1h&wait=5m", {})
             # The follower must have seen the waiter wait.  It answers a later request for the lock only after that.
-            wait_for("the waiter is parked", lambda node=follower: ask(node, "GET", "/stats").json()["state"]["watches"])
+            wait_for(
+                "the waiter is parked", lambda node=follower: ask(node, "GET", "/stats").json()["state"]["watches"]
+            )
             self.assertEqual(take(follower, name, "later").status, 409)
             follower.pause()
             try:

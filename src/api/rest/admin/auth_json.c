@@ -2,7 +2,6 @@
  * roles and tokens as JSON, for responses and the audit log. */
 #include <api/rest/admin/auth_json.h>
 
-#include <api/monitoring/node_info.h>
 #include <api/rest/json_reader.h>
 #include <auth/role_edits.h>
 #include <base/encoding/text.h>
@@ -293,7 +292,10 @@ bool token_check(const struct auth_token *token, struct problem *problem)
 
 void token_write_expiry(struct json *out, uint64_t expires_ms)
 {
-    info_write_text_or_null(out, "expires", expires_ms != 0 ? TIME_TEXT(expires_ms) : NULL);
+    if (expires_ms == 0)
+        json_null(out, "expires");
+    else
+        json_text(out, "expires", TIME_TEXT(expires_ms));
 }
 
 void token_write_roles(struct json *out, const struct auth_token *token)
