@@ -423,16 +423,19 @@ static void subtract(struct timespec *now, int64_t ms)
     now->tv_nsec = ns < 0 ? ns + 1000000000 : ns;
 }
 
+static int (*libc_clock_gettime)(clockid_t, struct timespec *);
+
+/* Not at the first call, which can come from within a sanitizer's malloc: dlsym allocates too. */
+[[gnu::constructor]] static void find_clock(void)
+{
+    void *found = dlsym(RTLD_NEXT, "clock_gettime");
+    memcpy(&libc_clock_gettime, &found, sizeof found); /* ISO C knows no such cast */
+}
+
 int clock_gettime(clockid_t which, struct timespec *now)
 {
-    static int (*_Atomic next)(clockid_t, struct timespec *);
-    if (next == NULL) {
-        void *found = dlsym(RTLD_NEXT, "clock_gettime");
-        int (*function)(clockid_t, struct timespec *);
-        memcpy(&function, &found, sizeof function); /* ISO C knows no such cast */
-        next = function;
-    }
-    int result = next(which, now);
+    int result = libc_clock_gettime != NULL ? libc_clock_gettime(which, now)
+                                            : (int)syscall(SYS_clock_gettime, which, now);
     if (result == 0 && which == CLOCK_REALTIME) {
         int64_t ms = setting(FAULT_WALL_MS);
         int64_t ns = now->tv_nsec + ms % 1000 * 1000000;
