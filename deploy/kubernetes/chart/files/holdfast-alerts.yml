@@ -32,8 +32,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not answer."
-      # The leader, or without one every node, has not heard from a member for 30 seconds, so the data has one copy
-      # fewer. Start that member, or replace it.
+      # The leader has not heard from a member for 30 seconds, so the data has one copy fewer. Without a leader, the
+      # alert fires if no node has heard from the member. Start that member, or replace it.
       - alert: HoldfastMemberSilent
         expr: (min by (namespace, job, member) (holdfast_member_silence_seconds and on (namespace, job, instance) holdfast_is_leader == 1)
           or min by (namespace, job, member) (holdfast_member_silence_seconds)) > 30
@@ -49,7 +49,7 @@ groups:
         annotations:
           summary: "The witness has stood in for a node for {{ $value | humanizeDuration }}: new writes have fewer copies, and no other node may fail."
       # One more failure may stop the cluster, because voters are down, unhealthy or cut off from each other. `holdfast
-      # doctor` says which must not fail.
+      # doctor` says which members must not fail.
       - alert: HoldfastNoVoterMayFail
         expr: max by (namespace, job) (holdfast_members{kind="voter"}) > 2 unless on (namespace, job) holdfast_voters_may_fail > 0
         for: 5m
@@ -63,7 +63,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} saw the leader change {{ $value | humanize }} times in 15 minutes."
-      # Over 1% of a node's writes to its log take more than 100 ms, or they do not end, which can slow clients down.
+      # Over 1% of a node's writes to its log take more than 100 ms, or never finish, which can slow clients down.
       # Another program is using the disk, or it is failing.
       - alert: HoldfastSlowLog
         expr: histogram_quantile(0.99, rate(holdfast_log_write_seconds_bucket[5m])) > 0.1
@@ -136,8 +136,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The token {{ or $labels.identity "that holdfast doctor names" }} ends within a week, or has ended.'
-      # Within the last day, a client has sent a token that had expired, and was refused. Give it a new one, and run
-      # `holdfast token delete`. The alert ends an hour later.
+      # Within the last day, a client has sent a token that had expired, and was refused. Give the client a new token,
+      # and run `holdfast token delete`. The alert ends an hour after you delete the old token.
       - alert: HoldfastTokenExpiredInUse
         expr: max by (namespace, job, identity) (max_over_time(holdfast_token_refused_timestamp_seconds[1h])) > 0
         labels: { severity: warning }
@@ -150,8 +150,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has repaired a damaged state: check its disk and memory."
-      # No backup was verified in the last two days. Check the job that runs `holdfast backup`. Another program must
-      # report each success with `POST /snapshot/verified`.
+      # No backup was verified in the last two days. Check the job that runs `holdfast backup`. If another program makes
+      # the backups, it must report each success with `POST /snapshot/verified`.
       - alert: HoldfastNoRecentBackup
         expr: time() - max by (namespace, job) (holdfast_last_backup_timestamp_seconds) > 2 * 86400
         for: 1h
