@@ -26,7 +26,8 @@ enum { REMOVED_STOP_MS = 1000 };
  * points to `process->loop`. */
 static struct process *process_of(void *arg)
 {
-    return (struct process *)(void *)((char *)arg - offsetof(struct process, loop));
+    void *process = (char *)arg - offsetof(struct process, loop);
+    return process;
 }
 
 static void on_refused(void *arg, const struct refusal *refusal)
