@@ -118,7 +118,7 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
 {
     enum access access = access_submit(node, op);
     /* A node that is catching up after a restart may lack changes that the client has already seen.
-     * So delay a new watch or wait for a lock, unless the client accepts stale data. ACCESS_RECHECK
+     * So delay a new watch or OP_LOCK_TURN, unless the client accepts stale data. ACCESS_RECHECK
      * provides the delay: the request waits until the node has caught up, and fails if that takes
      * too long. */
     if (access == ACCESS_GRANTED && op_waits_for_change(op) && catching_up &&

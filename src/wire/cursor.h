@@ -142,7 +142,7 @@ static inline void write_slice(struct writer *writer, struct slice bytes)
 }
 
 /* Returns a new blob with the bytes that `write_all` writes for `arg`.  Calls it twice, first only
- * to measure the size. */
+ * to measure the size, so it must have no side effects. */
 static inline struct blob *writer_encode(void (*write_all)(struct writer *, const void *),
                                          const void *arg)
 {
