@@ -23,7 +23,7 @@ IN_CHECK_ALL = $(filter-out $(NOT_IN_CHECK_ALL),$(FOUND_TESTS))
 C_TESTS = $(filter %.c,$(IN_CHECK_ALL))
 # A cluster test starts real nodes.  That is what the tests in Python and bash do, except in these folders.
 CLUSTER_TESTS = $(filter-out tests/lint/% tests/scripts/%,$(filter %.py %.bash,$(IN_CHECK_ALL)))
-# The other tests only compute.  They come last, so that they take no processor from the nodes.
+# The other tests only compute.  All but START_FIRST come last, so that they take no processor from the nodes.
 IN_ORDER = $(CLUSTER_TESTS) $(filter-out $(CLUSTER_TESTS),$(IN_CHECK_ALL))
 ALL_TESTS = $(filter $(START_FIRST),$(IN_ORDER)) $(filter-out $(START_FIRST),$(IN_ORDER))
 QUICK_AND_MEDIUM_TESTS = $(filter-out $(SLOW_TESTS),$(ALL_TESTS))
