@@ -132,7 +132,7 @@ TEST_SETTINGS(.before_all = test_log_errors_only);
 
 LOOP_TEST(a_request_ends_at_its_deadline_and_not_before, 0, KINDS)
 {
-    begin_wait(_i);
+    begin_wait((enum kind)_i);
     cluster_run(cluster, WAIT_MS - SCANS_MS - 1);
     ck_assert(!has_ended);
     expect_end(OK);
@@ -140,14 +140,14 @@ LOOP_TEST(a_request_ends_at_its_deadline_and_not_before, 0, KINDS)
 
 LOOP_TEST(a_cancelled_request_ends, 0, KINDS)
 {
-    begin_wait(_i);
+    begin_wait((enum kind)_i);
     waiting.cancelled = true;
     expect_end(_i == WRITE ? ERR_OVERLOADED : OK);
 }
 
 LOOP_TEST(a_request_ends_when_it_loses_its_permission, 0, PAUSE)
 {
-    begin_wait(_i);
+    begin_wait((enum kind)_i);
     permit("m");
     cluster_run(cluster, SCANS_MS);
     ck_assert_msg(!has_ended, "a wider permission has ended the request");
@@ -157,14 +157,14 @@ LOOP_TEST(a_request_ends_when_it_loses_its_permission, 0, PAUSE)
 
 LOOP_TEST(a_node_that_stops_ends_its_requests, 0, KINDS)
 {
-    begin_wait(_i);
+    begin_wait((enum kind)_i);
     node_stop(cluster_node(cluster, 0), LONG_MS);
     expect_end(ERR_SHUTTING_DOWN);
 }
 
 LOOP_TEST(a_node_that_is_freed_ends_its_requests, 0, KINDS)
 {
-    begin_wait(_i);
+    begin_wait((enum kind)_i);
     cluster_free(cluster);
     ck_assert(has_ended && waiting.err == ERR_SHUTTING_DOWN);
     op_clear(&waiting);
