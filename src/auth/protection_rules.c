@@ -13,6 +13,7 @@
 #include <stddef.h>
 #include <string.h>
 
+#define OWN(stance) ((uint64_t)(stance))
 #define PEER(stance) ((uint64_t)(stance) << 8)
 #define BOTH_UPGRADING (1ULL << 63)
 
@@ -121,7 +122,7 @@ static const struct protection_rule rules[] = {
       DROPPED(CERTS_FLAGS " and " KEY_FLAGS, CERTS_OPTIONAL), false },
     { DROPS_CLIENT_CERTS, STANCE_WAIVED, DROPPED(CERTS_FLAGS, CERTS_OPTIONAL), false },
     { DROPS_PEER_TLS | HAD_LOGIN, 0, DROPPED(KEY_FLAGS, KEY_OPTIONAL), false },
-    { DROPS_PEER_TLS | STANCE_WAIVED, 0, DROPPED(KEY_FLAGS, KEY_OPTIONAL), false },
+    { DROPS_PEER_TLS | OWN(STANCE_WAIVED), 0, DROPPED(KEY_FLAGS, KEY_OPTIONAL), false },
 
     /* Clients must log in, but peers need not, and a peer gets all data. */
     { AT_START | NEEDS_PEERS | REQUIRES_LOGIN | OPTIONAL_PEER_TLS, WITH_INSECURE,
@@ -133,24 +134,24 @@ static const struct protection_rule rules[] = {
       .text = "the node at {raft_addr} requires a login of its clients, and cannot authenticate "
               "other nodes: restart it with --cluster-key-file=FILE, and give all nodes that key" },
     /* `etcdctl auth enable` needs no restart, so it cuts no link between the members. */
-    { AT_JOIN | STANCE_WAIVED, REQUIRES_PEER_TLS | WITH_INSECURE,
+    { AT_JOIN | OWN(STANCE_WAIVED), REQUIRES_PEER_TLS | WITH_INSECURE,
       .text = "after etcdctl auth enable, a member admits new nodes only if it can authenticate "
               "them: create a key (holdfast keygen cluster.key), and give all nodes "
               "--cluster-key-file=cluster.key, at first with --optional=peer-tls --insecure; or, "
               "if all users are trusted, give the members --insecure" },
 
     /* One of two peers would serve the other's data to clients that the other refuses. */
-    { AT_PEER | STANCE_LOGIN | PEER(STANCE_OPEN), STANCE_WAIVED | PEER(STANCE_WAIVED),
+    { AT_PEER | OWN(STANCE_LOGIN) | PEER(STANCE_OPEN), OWN(STANCE_WAIVED) | PEER(STANCE_WAIVED),
       .text = "the node at {raft_addr} requires authentication of clients" SAME_LOGIN },
-    { AT_PEER | STANCE_OPEN | PEER(STANCE_LOGIN), STANCE_WAIVED | PEER(STANCE_WAIVED),
+    { AT_PEER | OWN(STANCE_OPEN) | PEER(STANCE_LOGIN), OWN(STANCE_WAIVED) | PEER(STANCE_WAIVED),
       .text = "the node at {raft_addr} serves clients without authentication" SAME_LOGIN },
     /* Release 0.3.0 has let such members work together.  `holdfast upgrade finalize` is refused
      * until they agree. */
-    { AT_PEER | STANCE_ROLES | PEER(STANCE_NO_ROLES),
-      STANCE_WAIVED | PEER(STANCE_WAIVED) | BOTH_UPGRADING,
+    { AT_PEER | OWN(STANCE_ROLES) | PEER(STANCE_NO_ROLES),
+      OWN(STANCE_WAIVED) | PEER(STANCE_WAIVED) | BOTH_UPGRADING,
       .text = "the node at {raft_addr} limits each client to its roles" SAME_ROLES },
-    { AT_PEER | STANCE_NO_ROLES | PEER(STANCE_ROLES),
-      STANCE_WAIVED | PEER(STANCE_WAIVED) | BOTH_UPGRADING,
+    { AT_PEER | OWN(STANCE_NO_ROLES) | PEER(STANCE_ROLES),
+      OWN(STANCE_WAIVED) | PEER(STANCE_WAIVED) | BOTH_UPGRADING,
       .text = "the node at {raft_addr} enforces no roles" SAME_ROLES },
 
 #define WARN true
@@ -163,13 +164,13 @@ static const struct protection_rule rules[] = {
     { AT_START | WITH_AUTH, WITH_ROOT_TOKEN,
       "without --root-token-file this node has no administrator to create tokens",
       "holdfast keygen > root.token, and add --root-token-file=root.token", WARN },
-    { AT_START | WITH_ROOT_TOKEN, WITH_AUTH | STANCE_WAIVED | WITH_WITNESS,
+    { AT_START | WITH_ROOT_TOKEN, WITH_AUTH | OWN(STANCE_WAIVED) | WITH_WITNESS,
       "--root-token-file has no effect without --auth or etcdctl auth enable", "add --auth", WARN },
-    { AT_START | STANCE_WAIVED, REQUIRES_PEER_TLS | WITH_INSECURE,
+    { AT_START | OWN(STANCE_WAIVED), REQUIRES_PEER_TLS | WITH_INSECURE,
       "after etcdctl auth enable, no node can join through a member without a cluster key", ADD_KEY,
       WARN },
     /* A node's data does not have the flags of the other members. */
-    { AT_CHECK | NEEDS_PEERS | STANCE_LOGIN | STANCE_NO_ROLES, STANCE_WAIVED,
+    { AT_CHECK | NEEDS_PEERS | OWN(STANCE_LOGIN) | OWN(STANCE_NO_ROLES), OWN(STANCE_WAIVED),
       "this node gives full access to each client with a certificate",
       "if another member has --auth, add it here too, or that member will refuse this node", WARN },
 };

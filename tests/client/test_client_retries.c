@@ -541,7 +541,7 @@ TEST(a_lock_does_not_outlast_an_outage_whatever_its_flags)
     struct holdfast_result *r = holdfast_lock(db, holdfast_text("jobs"), &options, &lease);
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
     holdfast_result_free(r);
-    for (uint64_t end_ms = now_ms() + HANG_MS; !is_lost; usleep(10 * 1000))
+    for (uint64_t end_ms = now_ms() + HANG_MS; !atomic_load(&is_lost); usleep(10 * 1000))
         ck_assert_msg(now_ms() < end_ms, "the loss of the lock was not reported");
     holdfast_result_free(holdfast_lease_close(lease));
 }

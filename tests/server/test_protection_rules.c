@@ -192,7 +192,8 @@ static bool agree(struct flags a, struct flags b, bool compares_roles)
 static bool admits(struct flags own, uint64_t more, struct flags peer, uint64_t kept,
                    enum auth_stance stated)
 {
-    enum auth_stance theirs = (protections_of_flags(options_of(peer)) & kept) | stated;
+    enum auth_stance theirs =
+        (enum auth_stance)(protections_of_flags(options_of(peer)) & kept) | stated;
     uint64_t facts = protections_of_flags(options_of(own)) | more;
     return protection_refusal(protection_of_peer(facts, theirs)) == NULL;
 }
@@ -206,9 +207,9 @@ static void check_pair(struct flags own, struct flags peer, unsigned n)
         bool is_admitted, should_be;
     } scenes[] = {
         { "a join", admits(own, AT_JOIN, peer, all, 0), is_same },
-        { "a join during an upgrade", admits(own, AT_JOIN | STANCE_UPGRADING, peer, all, 0),
-          is_same },
-        { "a join after auth enable", admits(own, AT_JOIN | STANCE_WAIVED, peer, all, 0),
+        { "a join during an upgrade",
+          admits(own, AT_JOIN | (uint64_t)STANCE_UPGRADING, peer, all, 0), is_same },
+        { "a join after auth enable", admits(own, AT_JOIN | (uint64_t)STANCE_WAIVED, peer, all, 0),
           trusts_peers(own) },
         { "a link", admits(own, 0, peer, all, 0), is_same },
         { "a link after auth enable", admits(own, STANCE_WAIVED, peer, all, 0), true },

@@ -81,15 +81,16 @@ static uint64_t flood(struct machine *m, uint16_t version, enum resource resourc
 LOOP_TEST(tokens_with_the_same_roles_leave_an_eighth_for_others, 0, RESOURCES)
 {
     struct machine m;
-    ck_assert_uint_eq(flood(&m, 3, _i), LEASES_MAX + LEASES_MAX / 3 - LEASES_MAX / 8);
-    ck_assert(take(&m, OTHER, _i));
+    enum resource resource = (enum resource)_i;
+    ck_assert_uint_eq(flood(&m, 3, resource), LEASES_MAX + LEASES_MAX / 3 - LEASES_MAX / 8);
+    ck_assert(take(&m, OTHER, resource));
     /* What a token holds follows it to its new team. */
     set_token(&m, GREEDY_TOKENS, "other");
-    ck_assert(take(&m, GREEDY_TOKENS, _i));
-    ck_assert(!take(&m, GREEDY_TOKENS - 1, _i));
+    ck_assert(take(&m, GREEDY_TOKENS, resource));
+    ck_assert(!take(&m, GREEDY_TOKENS - 1, resource));
     set_token(&m, 1, "other");
-    ck_assert(!take(&m, 1, _i));
-    ck_assert(take(&m, GREEDY_TOKENS - 1, _i));
+    ck_assert(!take(&m, 1, resource));
+    ck_assert(take(&m, GREEDY_TOKENS - 1, resource));
     machine_fini(&m);
 }
 

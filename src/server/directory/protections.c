@@ -189,7 +189,7 @@ static uint64_t fact_if(bool holds, uint64_t fact)
     return holds ? fact : 0;
 }
 
-static enum auth_stance stance_of(const struct options *options)
+static uint64_t stance_of(const struct options *options)
 {
     if (options->witness)
         return 0;

@@ -127,7 +127,7 @@ static double plain_units_of(const struct request_kind *kind, const struct draw 
             op_waits_for_condition(op) || op->write.cost != NOT_EXPENSIVE || draw->n_waiting > 0 ||
             kind->needs_admin)
             return INFINITY;
-        units += UNITS_PER_ORDINARY_ENTRY + per_byte * (double)op->write.command->size;
+        units += (double)UNITS_PER_ORDINARY_ENTRY + per_byte * (double)op->write.command->size;
     }
     return units;
 }
@@ -250,11 +250,11 @@ static struct measurement measure(const struct request_kind *kind, struct draw *
 /* NULL: all is within the limits. */
 static const char *complaint_about(struct measurement measured)
 {
-    if (measured.unit_slowness > SLOWNESS_MAX)
+    if (measured.unit_slowness > (double)SLOWNESS_MAX)
         return "a unit takes too long: charge the work that is missing";
-    if (measured.iteration_slowness > SLOWNESS_MAX)
+    if (measured.iteration_slowness > (double)SLOWNESS_MAX)
         return "an iteration overruns its units: divide the step, or charge all of it";
-    if (measured.put_delay > PUT_DELAY_MAX)
+    if (measured.put_delay > (double)PUT_DELAY_MAX)
         return "another client's put waits too long: count the reads against the entry's limit";
     return NULL;
 }

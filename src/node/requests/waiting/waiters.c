@@ -705,7 +705,7 @@ static void add_waiter(struct node *node, struct op *op, uint64_t until_ms)
                                .done = op->done,
                                .user = op->user,
                                .state = WAITER_ARRIVED,
-                               .parked = { op, on_woken, on_scan, until_ms },
+                               .parked = { op, on_woken, on_scan, .until_ms = until_ms },
                                .since_us = node_now_us(node),
                                .charged_bytes = charged_bytes_of(op) };
     uint64_t waited_ms = min_u64(op->write.waited_before_ms, INT64_MAX);
