@@ -4,8 +4,8 @@
  * libholdfast(3): it has examples, and the rules for ownership, threads, forks, retries and
  * security.  This header adds the details of each struct and argument.
  *
- * Start a struct that has a `size` with its macro, for example HOLDFAST_CALL_INIT.  Sizes are in
- * bytes, and times in milliseconds.
+ * If a struct has a macro such as HOLDFAST_CALL_INIT, initialize it with that macro, which sets its
+ * field `size`.  Sizes are in bytes, and times in milliseconds.
  *
  * To leave out an optional `match`, `delimiter` or `key`, set its `data` to NULL.  An empty string
  * is an error, so that a string that is empty by mistake does not select every key. */
