@@ -20,6 +20,7 @@ echo "$step" >>build-calls
 case $2 in --resume=*) mkdir -p "${2#*=}" && echo "$step" >>"${2#*=}/calls" && cp "${2#*=}/calls" build-resumed ;; esac
 [ "$step" != "$EDITS" ] || { echo more >>src/a.c && git commit -qam "during a step"; }
 [ "$step" != "$REPAIRS" ] || echo more >>src/a.c
+[ "$step" != ci ] || { mkdir -p build-clone && cd build-clone && echo "== testing in $PWD"; }
 [ "$step" != "$FAILS" ] || { echo "the test's output" >build-test.log && echo "failed: build-test.log"; exit 1; }
 [ "$step" != pack-clients ] || touch "$1/holdfast-1.2.3-npm.tgz" "$1/holdfast-1.2.3.whl"
 mkdir -p build-distcheck build-deb/debian12 build-deb/debian13 build-static/release
@@ -163,6 +164,11 @@ class Release(unittest.TestCase):
         self.assertEqual(self.output.count("an earlier attempt failed: build-release/failures/"), 2)
         records = [path.read_text("utf-8") for path in (self.top / "build-release/failures").iterdir()]
         self.assertEqual([text.count("the test's output") for text in records], [1, 1])
+
+    def test_the_record_of_a_failed_ci_has_the_logs_from_its_clone(self):
+        self.release("ci", FAILS="ci", says="ci FAILED")
+        (record,) = (self.top / "build-release/failures").iterdir()
+        self.assertIn("the test's output", record.read_text("utf-8"))
 
     def test_a_step_does_not_pass_without_its_files_or_with_changed_sources(self):
         self.release("deb", FORGETS="deb12", says="deb FAILED")
