@@ -6,7 +6,7 @@
 #include <base/panic.h>
 #include <node/events.h>
 #include <node/forwarded_requests.h>
-#include <node/health/backup_end.h>
+#include <node/health/backup_lag.h>
 #include <node/health/repair.h>
 #include <node/health/serving.h>
 #include <node/identity/lost_writes.h>
@@ -77,7 +77,7 @@ static void start_raft(struct node *node, const struct log_boot *log)
 static void start_modules(struct node *node, const struct log_boot *log)
 {
     serving_start(node);
-    backup_end_start(node);
+    backup_lag_start(node);
     log_writer_start(node, log);
     promise_start(node);
     start_raft(node, log);

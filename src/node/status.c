@@ -9,7 +9,6 @@
 #include <base/limits.h>
 #include <base/panic.h>
 #include <base/slice.h>
-#include <node/health/backup_end.h>
 #include <node/health/backup_lag.h>
 #include <node/health/health_reports.h>
 #include <node/health/latency.h>
@@ -149,7 +148,7 @@ void node_status(const struct node *node, struct node_status *out)
         .own_quota = node->config.quota,
         .last_backup_ms = own_last_backup_ms(node),
         .backup_lag_ms = backup_lag_ms(node),
-        .backup_end = backup_end_position(node),
+        .backup_end = backup_lag_end(node),
     };
     out->split = situations_raise(out->situations, "split");
     space_status(node, out);

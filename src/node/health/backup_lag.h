@@ -15,6 +15,8 @@
 
 #include <stdint.h>
 
+/* Loads the saved entry, and node->backed_up_ms. */
+void backup_lag_start(struct node *node);
 /* Records that the backup has the entries up to `end`, and so every write that was made before
  * `time_ms`.  An `end` of zeros says that the operator switched the backup off at that time. */
 void backup_lag_note(struct node *node, uint64_t time_ms, struct raft_position end);
@@ -24,5 +26,10 @@ void backup_lag_check(struct node *node);
  * backup has every write.  0 means that there is no continuous backup, so a real lag of 0 is
  * returned as 1. */
 uint64_t backup_lag_ms(const struct node *node);
+/* Returns the last entry that the backup has confirmed, or zeros.  After the loss of a majority, it
+ * shows whether a restore keeps more than a recovery.  The members, a witness too, pass it on in
+ * their reports.  It is a lower bound: the latest confirmations may have reached only nodes that
+ * are lost. */
+struct raft_position backup_lag_end(const struct node *node);
 
 #endif

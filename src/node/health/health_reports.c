@@ -12,7 +12,6 @@
 #include <base/histogram.h>
 #include <base/limits.h>
 #include <base/log.h>
-#include <node/health/backup_end.h>
 #include <node/health/backup_lag.h>
 #include <node/health/diagnosis.h>
 #include <node/health/latency.h>
@@ -204,7 +203,7 @@ static void send_report(struct node *node, raft_id to, bool measure)
     frame.report.chosen_leader_term = peer->chosen_leader_term;
     frame.report.has_lasting_leader = split_has_lasting_leader(node);
     frame.report.backed_up_ms = node->backed_up_ms;
-    frame.report.backup_end = backup_end_position(node);
+    frame.report.backup_end = backup_lag_end(node);
     if (node_is_below_floor(node) && peer->cluster_version >= REPORT_FLOOR_VERSION)
         frame.report.revision_floor = node->revision_floor;
     frame.report.witness = node_is_witness(node);

@@ -2,7 +2,6 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
-#include <node/health/backup_end.h>
 #include <node/health/backup_lag.h>
 #include <node/replication/cluster_clock.h>
 #include <node/shared/node_private.h>
@@ -59,7 +58,7 @@ LOOP_TEST(neither_a_restart_nor_a_week_of_silence_ends_the_lag, 1, 4)
     cut_power(cluster, n, WEEK_MS);
     for (uint32_t i = 0; i < n; i++) {
         ck_assert_uint_ge(backup_lag_ms(cluster_node(cluster, i)), WEEK_MS);
-        ck_assert_uint_eq(backup_end_position(cluster_node(cluster, i)).index, END.index);
+        ck_assert_uint_eq(backup_lag_end(cluster_node(cluster, i)).index, END.index);
     }
     cluster_free(cluster);
 }
