@@ -53,13 +53,7 @@ static int compare_requests(const struct remote *a, const struct remote *b)
     return (a->request > b->request) - (a->request < b->request);
 }
 
-RB_HEAD(open_keepalives, remote);
 RB_GENERATE_PRIVATE(open_keepalives, remote, by_request, compare_requests)
-
-void forwarded_start(struct node *node)
-{
-    node->open_keepalives = node_alloc(node, sizeof *node->open_keepalives);
-}
 
 static struct remote *remote_new(struct node *node, raft_id from, uint64_t request,
                                  enum op_type type, void (*done)(struct op *op))
@@ -109,7 +103,7 @@ static void on_write_done(struct op *op)
     if (op->write.trace.size > 0 && host->traced != NULL)
         host->traced(host->arg, op, node_now_us(remote->node) - remote->arrived_us);
     if (is_keepalive(blob_slice(op->write.command)))
-        RB_REMOVE(open_keepalives, remote->node->open_keepalives, remote);
+        RB_REMOVE(open_keepalives, &remote->node->open_keepalives, remote);
     blob_unref(result);
     internal_op_done(op);
 }
@@ -121,7 +115,7 @@ static bool must_ignore_write(struct node *node, raft_id from, const struct fram
     if (!is_keepalive(frame->forward.command))
         return is_late_or_repeated(node, from, frame->request, frame->forward.term);
     struct remote wanted = { .from = from, .request = frame->request };
-    return RB_FIND(open_keepalives, node->open_keepalives, &wanted) != NULL;
+    return RB_FIND(open_keepalives, &node->open_keepalives, &wanted) != NULL;
 }
 
 void forwarded_on_write(struct node *node, raft_id from, const struct frame *frame)
@@ -141,7 +135,7 @@ void forwarded_on_write(struct node *node, raft_id from, const struct frame *fra
         remote->arrived_us = node_now_us(node);
     }
     if (is_keepalive(frame->forward.command))
-        RB_INSERT(open_keepalives, node->open_keepalives, remote);
+        RB_INSERT(open_keepalives, &node->open_keepalives, remote);
     node->stats.forwarded_in++;
     if (frame->forward.term != node->term || node->role != RAFT_LEADER)
         refuse(node, &remote->op);

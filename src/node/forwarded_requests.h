@@ -14,8 +14,6 @@
 #include <raft/raft.h>
 #include <wire/frame/frame.h>
 
-void forwarded_start(struct node *node);
-
 void forwarded_on_write(struct node *node, raft_id from, const struct frame *frame);
 void forwarded_on_change(struct node *node, raft_id from, const struct frame *frame);
 void forwarded_on_read_index(struct node *node, raft_id from, const struct frame *frame);

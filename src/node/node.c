@@ -5,10 +5,8 @@
 #include <base/log.h>
 #include <base/panic.h>
 #include <node/events.h>
-#include <node/forwarded_requests.h>
 #include <node/health/backup_lag.h>
 #include <node/health/repair.h>
-#include <node/health/serving.h>
 #include <node/identity/lost_writes.h>
 #include <node/log/leader_promise.h>
 #include <node/log/log_writer.h>
@@ -76,13 +74,11 @@ static void start_raft(struct node *node, const struct log_boot *log)
 
 static void start_modules(struct node *node, const struct log_boot *log)
 {
-    serving_start(node);
     backup_lag_start(node);
     log_writer_start(node, log);
     promise_start(node);
     start_raft(node, log);
     cluster_clock_start(node);
-    forwarded_start(node);
     compact_start(node, log->base);
     tasks_start(node);
     TAILQ_INIT(&node->infos);

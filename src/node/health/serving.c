@@ -22,11 +22,6 @@ enum {
     LAG_MARGIN_TIMEOUTS = 4,
 };
 
-struct serving {
-    /* Since when a fault of its own has kept this node from serving, or 0. */
-    uint64_t fault_since_ms;
-};
-
 static bool has_unknown_entry(const struct node *node)
 {
     return node->unknown.index != 0;
@@ -177,21 +172,15 @@ static bool has_own_fault(const struct node *node)
     return false;
 }
 
-void serving_start(struct node *node)
-{
-    node->serving = node_alloc(node, sizeof *node->serving);
-}
-
 void serving_tick(struct node *node)
 {
-    struct serving *serving = node->serving;
     if (!has_own_fault(node))
-        serving->fault_since_ms = 0;
-    else if (serving->fault_since_ms == 0)
-        serving->fault_since_ms = node->now_ms;
+        node->fault_since_ms = 0;
+    else if (node->fault_since_ms == 0)
+        node->fault_since_ms = node->now_ms;
     node->modes.has_lasting_fault =
-        serving->fault_since_ms != 0 &&
-        node->now_ms - serving->fault_since_ms >= node_fault_grace_ms(node);
+        node->fault_since_ms != 0 &&
+        node->now_ms - node->fault_since_ms >= node_fault_grace_ms(node);
 }
 
 void serving_obstacles(const struct node *node, struct obstacles *out)

@@ -35,7 +35,6 @@ enum gate {
     GATE_WAIT = 1 << 5,
 };
 
-void serving_start(struct node *node);
 /* Returns OK if all `gates` are open, so that this node may serve the request now.  Otherwise
  * returns the error with which to refuse the request. */
 enum err serving_refusal(const struct node *node, unsigned gates);

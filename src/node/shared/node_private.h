@@ -150,6 +150,8 @@ struct node {
      * reliable.  Otherwise a node with a high --leader-priority would be handed the leadership as
      * soon as it looked healthy again. */
     enum health best_reportable_health;
+    /* Since when a fault of its own has kept this node from serving, or 0 (serving.c). */
+    uint64_t fault_since_ms;
     /* The cluster's time up to which a continuous backup has all writes, or 0 if no such backup is
      * known.  Set by backup_lag.c, on which cluster_clock.c, which shifts it, may not depend. */
     uint64_t backed_up_ms;
@@ -176,6 +178,7 @@ struct node {
     struct op_list infos; /* Requests for the leader's description of the cluster (OP_INFO). */
     struct op_list changes; /* Requests to change the members or the leader (OP_CHANGE). */
     uint32_t n_changes;
+    RB_HEAD(open_keepalives, remote) open_keepalives; /* Forwarded here, and not answered yet. */
     bool awaits_client_check; /* No write or change may be sent or proposed (client_check.h). */
 
     /* The time and the index of the first entry that this node appended in its most recent term as
@@ -219,7 +222,6 @@ struct node {
     struct applying *applying;
     struct digests *digests;
     struct reports *reports;
-    struct serving *serving;
     struct backup_end *backup_end;
     struct latency *latency;
     struct leadership *leadership;
@@ -229,7 +231,6 @@ struct node {
     struct fetch *fetch;
     struct defrag *defrag;
     struct writes *writes;
-    struct open_keepalives *open_keepalives;
     struct reads *reads;
     struct parking *parking;
     struct watches *watches;
