@@ -9,6 +9,7 @@
  * also answers their sender with a *refusal*.  refusals.h says how the refused node reacts. */
 #include <node/identity/peer_identity.h>
 
+#include <base/encoding/text.h>
 #include <base/error_text.h>
 #include <base/log.h>
 #include <node/identity/founding.h>
@@ -54,11 +55,9 @@ static void refuse_former(struct node *node, const struct envelope *envelope,
 static void list_members(const struct node *node, char *out, size_t size)
 {
     const struct configuration *current = configs_current(node);
-    size_t used = 0;
     out[0] = '\0';
-    for (uint32_t i = 0; i < current->members.n && used < size; i++)
-        used += (size_t)snprintf(out + used, size - used, "%s%s", i > 0 ? "," : "",
-                                 current->raft_addr[i]);
+    for (uint32_t i = 0; i < current->members.n; i++)
+        text_append(out, size, ",", current->raft_addr[i]);
 }
 
 /* Returns true if the sender's incarnation differs from the one that the log records for the

@@ -192,11 +192,6 @@ static void propose_limits(struct node *node)
     writes_submit_own(node, command, now_ms + node_retry_ms(node), on_limits_logged, node);
 }
 
-static void refuse_for_space(struct node *node, struct op *op)
-{
-    pending_write_done(node, op, op->write.space_err, OUTCOME_NOT_APPLIED);
-}
-
 /* Admits or refuses the writes that wait for disk space.  They are taken in the order of arrival,
  * so that small writes cannot starve a large one. */
 static void admit_as_space_allows(struct node *node)
@@ -207,10 +202,11 @@ static void admit_as_space_allows(struct node *node)
             charge_limit_request_space(node, TAILQ_FIRST(waiting), node->writes->reserved_bytes);
         if (outcome == SPACE_AWAITED)
             return;
+        struct op *op = op_list_pop(waiting);
         if (outcome == SPACE_ADMITTED)
-            admit(node, op_list_pop(waiting), true);
+            admit(node, op, true);
         else
-            refuse_for_space(node, op_list_pop(waiting));
+            pending_write_done(node, op, op->write.space_err, OUTCOME_NOT_APPLIED);
     }
 }
 
