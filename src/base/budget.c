@@ -7,6 +7,7 @@
  */
 #include <base/budget.h>
 
+#include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/panic.h>
 #include <base/rb_tree.h>
@@ -40,11 +41,6 @@ struct budget_team {
     uint64_t id, held;
     RB_HEAD(budget_amounts, budget_holder) amounts;
 };
-
-static int compare_numbers(uint64_t a, uint64_t b)
-{
-    return (a > b) - (a < b);
-}
 
 static int compare_clients(const struct budget_holder *a, const struct budget_holder *b)
 {

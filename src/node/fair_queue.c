@@ -3,6 +3,7 @@
 
 #include <node/fair_queue.h>
 
+#include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/rb_tree.h>
 
@@ -17,11 +18,6 @@ struct fair_turn {
     struct fair_turns clients; /* Of a team. */
     struct op_list ops;        /* Of a client. */
 };
-
-static int compare_numbers(uint64_t a, uint64_t b)
-{
-    return (a > b) - (a < b);
-}
 
 static int compare_turns(const struct fair_turn *a, const struct fair_turn *b)
 {

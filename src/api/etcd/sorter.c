@@ -8,6 +8,7 @@
 #include <api/etcd/sorter.h>
 
 #include <api/etcd/etcd.pb-c.h>
+#include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/slice.h>
 
@@ -17,11 +18,6 @@
  * sorts them, and drops those beyond `limit`.  Without SLACK_ITEMS, a limit of 1 would cause a sort
  * for almost every item. */
 enum { SLACK_ITEMS = 256 };
-
-static int compare_numbers(uint64_t a, uint64_t b)
-{
-    return (a > b) - (a < b);
-}
 
 static int compare_by(Etcd__RangeRequest__Target target, const struct kv_item *a,
                       const struct kv_item *b)

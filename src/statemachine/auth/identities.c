@@ -1,6 +1,7 @@
 /* identities.c - keeps the roles and tokens in memory, with indexes to find them. */
 #include <auth/auth.h>
 #include <auth/permission_checks.h>
+#include <base/arithmetic.h>
 #include <base/blob.h>
 #include <base/limits.h>
 #include <base/panic.h>
@@ -17,11 +18,6 @@ struct grant {
     struct slice role;
     uint64_t token_id;
 };
-
-static int compare_numbers(uint64_t a, uint64_t b)
-{
-    return (a > b) - (a < b);
-}
 
 static int compare_roles(const struct role *a, const struct role *b)
 {
