@@ -265,6 +265,11 @@ static void search_all(struct search *search)
 
 /* ---- the advice */
 
+static bool is_marker(enum evidence evidence)
+{
+    return evidence == EVIDENCE_UNFINISHED_RESTORE || evidence == EVIDENCE_UNFINISHED_JOIN;
+}
+
 static char *remove_command(const char *path)
 {
     struct text_stream stream;
@@ -281,72 +286,49 @@ static char *command_to_start_empty(const struct search *search)
 {
     if (search->evidence == EVIDENCE_ETCD || search->evidence == EVIDENCE_DATA_DIR_IS_NODE)
         return NULL;
-    bool is_marker = search->evidence == EVIDENCE_UNFINISHED_RESTORE ||
-                     search->evidence == EVIDENCE_UNFINISHED_JOIN;
-    return is_marker ? remove_command(search->path) : server_retire_command(search->path);
+    return is_marker(search->evidence) ? remove_command(search->path)
+                                       : server_retire_command(search->path);
 }
 
 #define REFUSAL "this node does not create a new, empty cluster, because "
 #define OR_JOIN "; to get the data from a running cluster, start with --join"
 
+/* The text before and after the name of the directory. */
+static const struct {
+    const char *before, *after;
+} reasons[] = {
+    [EVIDENCE_ETCD] = { "", " holds the data of etcd, which Holdfast cannot open; choose another "
+                            "--data-dir, and copy the keys with holdfast etcd-import" },
+    [EVIDENCE_LEFTOVER] = { "", " holds data of a node that was here before; put that data back, "
+                                "or restore a backup" OR_JOIN },
+    [EVIDENCE_DATA_DIR_IS_NODE] = { "", " is itself the directory of a node; give its parent as "
+                                        "--data-dir, and its name as --id" },
+    [EVIDENCE_UNFINISHED_JOIN] = { "it was interrupted while it joined one in ", OR_JOIN },
+    [EVIDENCE_UNFINISHED_RESTORE] = { "a restore into ", " has not finished; wait for it, or run "
+                                                         "holdfast restore again" OR_JOIN },
+    [EVIDENCE_IGNORED_DIRECTORY] = { "", " holds the data of a node with this name, which "
+                                         "--storage=memory would ignore; leave out that flag, or "
+                                         "choose another --id or --data-dir" },
+};
+
 static void explain(const struct search *search, struct error_text *why)
 {
     const struct stored_node *node = &search->node;
-    const char *path = search->path, *own_path = search->own_path;
-    switch (search->evidence) {
-    case EVIDENCE_UNFINISHED_RESTORE:
-        error_text_set(why,
-                       REFUSAL
-                       "a restore into %.300s has not finished; wait for it, or run holdfast "
-                       "restore again" OR_JOIN,
-                       own_path);
-        break;
-    case EVIDENCE_UNFINISHED_JOIN:
-        error_text_set(why, REFUSAL "it was interrupted while it joined one in %.300s" OR_JOIN,
-                       own_path);
-        break;
-    case EVIDENCE_DATA_DIR_IS_NODE:
-        error_text_set(why,
-                       REFUSAL
-                       "%.300s is itself the directory of a node; give its parent as --data-dir, "
-                       "and its name as --id",
-                       path);
-        break;
-    case EVIDENCE_IGNORED_DIRECTORY:
-        error_text_set(why,
-                       REFUSAL
-                       "%.300s holds the data of a node with this name, which --storage=memory "
-                       "would ignore; leave out that flag, or choose another --id or --data-dir",
-                       path);
-        break;
-    case EVIDENCE_LEFTOVER:
-        error_text_set(why,
-                       REFUSAL
-                       "%.300s holds data of a node that was here before; put that data back, or "
-                       "restore a backup" OR_JOIN,
-                       path);
-        break;
-    case EVIDENCE_ETCD:
-        error_text_set(why,
-                       REFUSAL
-                       "%.300s holds the data of etcd, which Holdfast cannot open; choose another "
-                       "--data-dir, and copy the keys with holdfast etcd-import",
-                       path);
-        break;
-    case EVIDENCE_FORMER_SELF:
-    case EVIDENCE_UNKNOWN_NODE:
+    const enum evidence evidence = search->evidence;
+
+    if (evidence == EVIDENCE_FORMER_SELF || evidence == EVIDENCE_UNKNOWN_NODE)
         error_text_set(why,
                        REFUSAL
                        "%.200s may be its former data directory (name %s, raft address %.80s); if "
                        "so, correct --data-dir and --id, or move it back to %.150s; if it is "
                        "another node's, choose another --data-dir" OR_JOIN
                        "; to get it from a backup, run holdfast restore",
-                       path, node->name[0] != '\0' ? node->name : "unknown",
-                       node->raft_addr[0] != '\0' ? node->raft_addr : "unknown", own_path);
-        break;
-    case EVIDENCE_NONE:
-        break;
-    }
+                       search->path, node->name[0] != '\0' ? node->name : "unknown",
+                       node->raft_addr[0] != '\0' ? node->raft_addr : "unknown", search->own_path);
+    else
+        error_text_set(why, REFUSAL "%s%.300s%s", reasons[evidence].before,
+                       is_marker(evidence) ? search->own_path : search->path,
+                       reasons[evidence].after);
 }
 
 enum err former_data_check(const struct options *options, const struct node_config *config,
