@@ -124,17 +124,13 @@ static void use_stored_members(struct process *process)
     struct address_list *join = &process->options.join;
     bool joined = server_has_joined(identity);
     const char *at = joined ? strchr(identity->members, ' ') + 1 : identity->members;
-    while (*at != '\0') {
+    for (struct slice entry; value_next_entry(&at, &entry) && entry.size > 0;) {
         char address[ADDRESS_MAX + 1];
-        size_t size = strcspn(at, ",");
-        snprintf(address, sizeof address, "%.*s", (int)size, at);
+        text_copy(address, sizeof address, entry);
         if (!joined && process->config.n_members < VOTERS_MAX)
             add_member(&process->config, address);
         if (joined && join->n < VOTERS_MAX && address_valid(slice_text(address)))
             memcpy(join->at[join->n++], address, sizeof address);
-        at += size;
-        if (*at == ',')
-            at++;
     }
 }
 
@@ -197,11 +193,10 @@ static bool refuse_other_kind(const struct process *process, const char *path,
 /* Finds out where the node's identity comes from.  The first case that applies is used:
  *   - The data directory exists.  The identity is read from it, regardless of --peers.
  *   - The node has --join or --discover.  Sets process->must_join or process->must_discover.
- *   - Otherwise the node must create a new cluster.  Sets *must_bootstrap.
+ *   - Otherwise the node must create a new cluster, with server_bootstrap.
  *
  * On failure, returns false with a message in `why`, and may set *cause. */
-static bool find_identity(struct process *process, bool *must_bootstrap, enum err *cause,
-                          struct error_text *why)
+static bool find_identity(struct process *process, enum err *cause, struct error_text *why)
 {
     const struct options *options = &process->options;
     struct identity *identity = &process->config.identity;
@@ -224,7 +219,6 @@ static bool find_identity(struct process *process, bool *must_bootstrap, enum er
     bool cleared = false;
     if (err == OK && !clear_if_unused(process, path, &cleared, why))
         return false;
-    *must_bootstrap = false;
     bool has_stored_identity = err == OK && !cleared;
     if (has_stored_identity && strcmp(identity->name, options->id) != 0)
         return reject(why, "the data directory %.200s belongs to the node named %s, not to %s",
@@ -248,10 +242,8 @@ static bool find_identity(struct process *process, bool *must_bootstrap, enum er
     *identity = (struct identity){ .witness = options->witness };
     if (options->rejoin)
         server_prepare_rejoin(process);
-    if (options->join.n == 0 && !discovers) {
-        *must_bootstrap = true;
-        return true;
-    }
+    if (options->join.n == 0 && !discovers)
+        return server_bootstrap(process, why);
     process->must_join = !discovers;
     process->must_discover = discovers;
     memcpy(identity->name, options->id, sizeof identity->name);
@@ -306,11 +298,7 @@ bool server_bootstrap(struct process *process, struct error_text *why)
 
 enum err server_find_identity(struct process *process, struct error_text *why)
 {
-    bool must_bootstrap;
     enum err cause = ERR_BAD_REQUEST;
     take_settings(process);
-    if (find_identity(process, &must_bootstrap, &cause, why) &&
-        (!must_bootstrap || server_bootstrap(process, why)))
-        return OK;
-    return cause;
+    return find_identity(process, &cause, why) ? OK : cause;
 }
