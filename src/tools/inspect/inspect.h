@@ -29,6 +29,7 @@ enum inspect_table {
 
 struct inspect {
     char path[OPTION_PATH_MAX]; /* The node's data directory. */
+    const char *environment;    /* What inspect_open has opened: "log" or "state". */
     bool json, export;
     /* `from`, `to` and `limit` hold --first, --last and --limit.  `from` defaults to 0, and the
      * other two to UINT64_MAX. */

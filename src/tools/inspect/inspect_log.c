@@ -135,14 +135,18 @@ static void write_configuration(struct inspect_line *line, const struct configur
 /* ---- Decoding and formatting a whole log entry */
 
 struct decoded {
-    enum { NOOP, PROGRAM, ANNOUNCE, OTHER, CONFIGURATION, UNKNOWN, DAMAGED } kind;
+    enum { NOOP, COMMAND, CONFIGURATION, UNKNOWN, DAMAGED } kind;
     struct command command;
     struct configuration configuration;
 };
 
-static const char *other_command_name(const struct command *command)
+static const char *command_name(const struct command *command)
 {
     switch (command->type) {
+    case COMMAND_PROGRAM:
+        return "program";
+    case COMMAND_ANNOUNCE:
+        return "announce";
     case COMMAND_SET_LEASE:
     case COMMAND_END_LEASE:
     case COMMAND_RENEW_LEASE:
@@ -172,11 +176,9 @@ static const char *other_command_name(const struct command *command)
 static const char *kind_name(const struct decoded *decoded)
 {
     static const char *const names[] = {
-        [NOOP] = "noop",         [PROGRAM] = "program",
-        [ANNOUNCE] = "announce", [CONFIGURATION] = "members",
-        [UNKNOWN] = "unknown",   [DAMAGED] = "damaged",
+        [NOOP] = "noop", [CONFIGURATION] = "members", [UNKNOWN] = "unknown", [DAMAGED] = "damaged"
     };
-    return decoded->kind == OTHER ? other_command_name(&decoded->command) : names[decoded->kind];
+    return decoded->kind == COMMAND ? command_name(&decoded->command) : names[decoded->kind];
 }
 
 static void decode(const struct readonly_entry *entry, struct kv_op *ops, struct decoded *out)
@@ -191,20 +193,46 @@ static void decode(const struct readonly_entry *entry, struct kv_op *ops, struct
     } else if (record->kind == RAFT_MEMBERS) {
         enum err err = configuration_decode(record->payload, &out->configuration);
         out->kind = err == OK ? CONFIGURATION : UNKNOWN;
-    } else if (command_decode(record->payload, ops, &out->command) != OK) {
-        out->kind = UNKNOWN;
-    } else if (out->command.type == COMMAND_PROGRAM) {
-        out->kind = PROGRAM;
-    } else if (out->command.type == COMMAND_ANNOUNCE) {
-        out->kind = ANNOUNCE;
     } else {
-        out->kind = OTHER;
+        out->kind = command_decode(record->payload, ops, &out->command) == OK ? COMMAND : UNKNOWN;
     }
 }
 
-static void write_other_command(struct inspect_line *line, const struct command *command)
+static void write_ops(struct inspect_line *line, const struct command *command)
 {
+    uint32_t shown = line->is_json || command->n < OPS_SHOWN_MAX ? command->n : OPS_SHOWN_MAX;
+    line_begin_list(line, "ops");
+    for (uint32_t i = 0; i < shown; i++)
+        write_op(line, &command->ops[i]);
+    if (shown < command->n)
+        line_remark(line, "and %" PRIu32 " more", command->n - shown);
+    line_end_list(line);
+}
+
+/* The header may name a client's token and an idempotency key.  An announcement has none. */
+static void write_header(struct inspect_line *line, const struct command *command)
+{
+    if (command->as != 0)
+        line_id(line, "by_token", command->as);
+    if (command->by_root)
+        line_bool(line, "by_root", true);
+    if (command->idempotency.done.size > 0)
+        line_name(line, "idempotency_done", command->idempotency.done);
+    if (command->idempotency.key.size > 0)
+        line_name(line, "idempotency_key", command->idempotency.key);
+}
+
+static void write_command(struct inspect_line *line, const struct command *command)
+{
+    if (command->type != COMMAND_ANNOUNCE)
+        write_header(line, command);
     switch (command->type) {
+    case COMMAND_PROGRAM:
+        write_ops(line, command);
+        break;
+    case COMMAND_ANNOUNCE:
+        inspect_write_member(line, &command->member);
+        break;
     case COMMAND_COMPACT:
         line_u64(line, "compact", command->revision);
         break;
@@ -255,47 +283,14 @@ static void write_other_command(struct inspect_line *line, const struct command 
     }
 }
 
-static void write_ops(struct inspect_line *line, const struct command *command)
-{
-    uint32_t shown = line->is_json || command->n < OPS_SHOWN_MAX ? command->n : OPS_SHOWN_MAX;
-    line_begin_list(line, "ops");
-    for (uint32_t i = 0; i < shown; i++)
-        write_op(line, &command->ops[i]);
-    if (shown < command->n)
-        line_remark(line, "and %" PRIu32 " more", command->n - shown);
-    line_end_list(line);
-}
-
-/* Returns true if the entry is a command whose header may name a client's token and an idempotency
- * key. */
-static bool may_have_header(const struct decoded *decoded)
-{
-    return decoded->kind == PROGRAM || decoded->kind == OTHER;
-}
-
 static void write_contents(struct inspect_line *line, const struct decoded *decoded)
 {
-    const struct command *command = &decoded->command;
-    if (may_have_header(decoded) && command->as != 0)
-        line_id(line, "by_token", command->as);
-    if (may_have_header(decoded) && command->by_root)
-        line_bool(line, "by_root", true);
-    if (may_have_header(decoded) && command->idempotency.done.size > 0)
-        line_name(line, "idempotency_done", command->idempotency.done);
-    if (may_have_header(decoded) && command->idempotency.key.size > 0)
-        line_name(line, "idempotency_key", command->idempotency.key);
     switch (decoded->kind) {
     case NOOP:
         line_remark(line, "a leader's first entry");
         break;
-    case PROGRAM:
-        write_ops(line, command);
-        break;
-    case ANNOUNCE:
-        inspect_write_member(line, &command->member);
-        break;
-    case OTHER:
-        write_other_command(line, command);
+    case COMMAND:
+        write_command(line, &decoded->command);
         break;
     case CONFIGURATION:
         write_configuration(line, &decoded->configuration);
@@ -428,5 +423,5 @@ int inspect_log(struct inspect *inspect)
     if (any)
         err = walk_log(&walk, inspect->from, on_entry);
     free(inspect->ops);
-    return inspect_close(inspect, readonly, "log", err, status);
+    return inspect_close(inspect, readonly, err, status);
 }

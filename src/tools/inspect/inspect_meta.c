@@ -50,11 +50,6 @@ static bool on_row(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-static const char *name_of(enum readonly_env which)
-{
-    return which == READONLY_LOG ? "log" : "state";
-}
-
 struct facts {
     struct readonly_stats stats;
     raft_index first, last;
@@ -65,8 +60,9 @@ static enum err write_text(struct readonly *readonly, enum readonly_env which,
                            struct meta_print *print, const struct facts *facts)
 {
     FILE *out = print->inspect->out;
+    const char *name = print->inspect->environment;
     const struct readonly_stats *stats = &facts->stats;
-    fprintf(out, "%s: %s/%s\n", name_of(which), print->inspect->path, name_of(which));
+    fprintf(out, "%s: %s/%s\n", name, print->inspect->path, name);
     enum err err = readonly_rows(readonly, on_row, print);
     if (which == READONLY_STATE)
         fprintf(out, "  %-22s %s, %s\n", "(entries)", COUNTED(facts->keys, "key"),
@@ -89,7 +85,7 @@ static enum err write_json(struct readonly *readonly, enum readonly_env which,
     struct json *json = &print->json;
     const struct readonly_stats *stats = &facts->stats;
     json_init_object(json);
-    json_text(json, "environment", name_of(which));
+    json_text(json, "environment", print->inspect->environment);
     json_text(json, "path", print->inspect->path);
     json_open(json, "rows", '{');
     enum err err = readonly_rows(readonly, on_row, print);
@@ -136,7 +132,7 @@ static int show(struct inspect *inspect, enum readonly_env which)
         err = write_text(readonly, which, &print, &facts);
     struct error_text why;
     bool is_damaged = err == OK && readonly_verify_meta(readonly, &why) != OK;
-    status = inspect_close(inspect, readonly, name_of(which), err == OK ? damage : err, status);
+    status = inspect_close(inspect, readonly, err == OK ? damage : err, status);
     if (!is_damaged)
         return status;
     fflush(stdout);

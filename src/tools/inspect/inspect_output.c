@@ -17,10 +17,11 @@ struct readonly *inspect_open(struct inspect *inspect, enum readonly_env which, 
     char line[512];
     struct error_text why;
     struct readonly *readonly;
+    inspect->environment = which == READONLY_LOG ? "log" : "state";
     snprintf(line, sizeof line,
              inspect->json ? "{\"damaged\":true,\"environment\":\"%s\"}\n"
                            : "damaged: a page of the %s cannot be read\n",
-             which == READONLY_LOG ? "log" : "state");
+             inspect->environment);
     offline_catch_faults(line);
     enum err err = readonly_open(inspect->path, which, &readonly, &why);
     if (err != OK) {
@@ -41,8 +42,7 @@ void inspect_print(void *arg)
     rewind(inspect->out);
 }
 
-int inspect_close(struct inspect *inspect, struct readonly *readonly, const char *what,
-                  enum err err, int status)
+int inspect_close(struct inspect *inspect, struct readonly *readonly, enum err err, int status)
 {
     bool is_in_slots = readonly_has_unusable_slots(readonly);
     readonly_close(readonly);
@@ -54,6 +54,7 @@ int inspect_close(struct inspect *inspect, struct readonly *readonly, const char
     fflush(stdout);
     if (is_in_slots)
         return command_fail(COMMAND_FAILED, "the log in %s " UNUSABLE_SLOTS, inspect->path);
-    return command_fail(COMMAND_FAILED, "the %s in %s cannot be read further: %s", what,
-                        inspect->path, err == ERR_CORRUPT ? "a page is damaged" : err_text(err));
+    return command_fail(COMMAND_FAILED, "the %s in %s cannot be read further: %s",
+                        inspect->environment, inspect->path,
+                        err == ERR_CORRUPT ? "a page is damaged" : err_text(err));
 }

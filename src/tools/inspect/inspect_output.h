@@ -22,9 +22,7 @@ struct readonly *inspect_open(struct inspect *inspect, enum readonly_env which, 
 void inspect_print(void *arg);
 
 /* Closes `readonly`, prints the remaining output, and frees the output buffer.  Returns `status` if
- * `err` is OK.  Otherwise reports that `what` ("log" or "state") cannot be read further, and
- * returns exit status 1. */
-int inspect_close(struct inspect *inspect, struct readonly *readonly, const char *what,
-                  enum err err, int status);
+ * `err` is OK.  Otherwise reports that the file cannot be read further, and returns 1. */
+int inspect_close(struct inspect *inspect, struct readonly *readonly, enum err err, int status);
 
 #endif

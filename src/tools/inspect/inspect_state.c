@@ -171,5 +171,5 @@ int inspect_state(struct inspect *inspect)
     enum err err = inspect->table < INSPECT_MEMBERS
                        ? inspect_walk_keys(inspect, readonly)
                        : walk_state(&walk, stored_in[inspect->table], inspect->prefix, on_item);
-    return inspect_close(inspect, readonly, "state", err, status);
+    return inspect_close(inspect, readonly, err, status);
 }
