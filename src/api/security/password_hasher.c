@@ -41,10 +41,7 @@ static void *run(void *arg)
 {
     struct hasher *hasher = arg;
     struct job_list taken = STAILQ_HEAD_INITIALIZER(taken);
-    for (;;) {
-        struct job *job = job_queue_next(&hasher->running, &taken);
-        if (job == NULL)
-            break;
+    for (struct job *job; (job = job_queue_next(&hasher->running, &taken)) != NULL;) {
         uint64_t before_us = clock_thread_cpu_us();
         if ((hasher->running.raised & QUEUE_CLOSED) == 0 && !job->call->op.cancelled)
             job->err = job->work(job->call);

@@ -48,13 +48,6 @@ static void record_failure(struct defrag_session *defrag, const char *url, const
     json_close(&defrag->report, '}');
 }
 
-static void fail(struct defrag_session *defrag, const char *url, struct holdfast_result *result)
-{
-    record_failure(defrag, url, result->message);
-    fprintf(stderr, "%s: failed\n", url);
-    defrag->status = client_fail(defrag->session, result);
-}
-
 static void skip(struct defrag_session *defrag, const char *url, const char *why)
 {
     record_failure(defrag, url, why);
@@ -164,7 +157,9 @@ static bool defragment(struct defrag_session *defrag, const char *url)
         pthread_join(thread, NULL);
     if (result->error != HOLDFAST_OK) {
         bool refused = result->http_status != 0 && result->error != HOLDFAST_OVERLOADED;
-        fail(defrag, url, result);
+        record_failure(defrag, url, result->message);
+        fprintf(stderr, "%s: failed\n", url);
+        defrag->status = client_fail(defrag->session, result);
         return refused;
     }
     cJSON *response = cJSON_ParseWithLength(result->json.data, result->json.size);

@@ -32,7 +32,7 @@ struct status_table {
     /* The rows of the text table, collected until the table is printed.  Unused with --output=json,
      * which prints each node at once. */
     cJSON *rows;
-    char seen[HOLDFAST_NODES_MAX][32]; /* The ids of the nodes that are already in the output. */
+    const char *seen[HOLDFAST_NODES_MAX]; /* The ids of the nodes that are already in the output. */
     size_t n_seen;
     /* The Raft addresses of the initial members that a new cluster is still waiting for, as
      * reported by one node.  NULL if the cluster has already started. */
@@ -53,10 +53,8 @@ static bool mark_listed(struct status_table *status_table, const char *id)
         if (strcmp(status_table->seen[i], id) == 0)
             return false;
     }
-    if (status_table->n_seen < HOLDFAST_NODES_MAX) {
-        snprintf(status_table->seen[status_table->n_seen], sizeof status_table->seen[0], "%s", id);
-        status_table->n_seen++;
-    }
+    if (status_table->n_seen < HOLDFAST_NODES_MAX)
+        status_table->seen[status_table->n_seen++] = id;
     return true;
 }
 

@@ -107,15 +107,6 @@ static struct holdfast_result *send_until_known(struct bench *bench, struct sess
     }
 }
 
-static uint64_t count_deleted(const struct holdfast_result *result)
-{
-    uint64_t deleted = 0;
-    for (size_t i = 0; i < result->n_ops; i++)
-        if (result->ops[i].ok)
-            deleted++;
-    return deleted;
-}
-
 /* If `type` is HOLDFAST_OP_SET, creates all of the benchmark's keys.  If `type` is
  * HOLDFAST_OP_DELETE, deletes the keys that the benchmark has written.  Returns the exit status. */
 static int change_keys(struct bench *bench, struct session *session, struct progress *progress,
@@ -142,7 +133,8 @@ static int change_keys(struct bench *bench, struct session *session, struct prog
                 bench->preload_revision = result->revision;
                 bench->keys_created = done;
             } else {
-                bench->deleted += count_deleted(result);
+                for (size_t i = 0; i < result->n_ops; i++)
+                    bench->deleted += result->ops[i].ok;
             }
             holdfast_result_free(result);
         }

@@ -52,7 +52,6 @@ enum {
 
 struct discoverer {
     struct process *process;
-    const struct options *options;
     struct event_base *base;
     struct http_server *server;
     struct event *sigterm, *sigint;
@@ -207,7 +206,7 @@ static void advise_restore(const struct process *process, const char *marker_adv
  * waits. */
 static enum discovery_verdict ask_and_decide(struct discoverer *discoverer, struct error_text *why)
 {
-    const struct options *options = discoverer->options;
+    const struct options *options = &discoverer->process->options;
     char advice[MARKER_ADVICE_MAX] = "";
     /* Check for the --bootstrap-marker in every round, so that the operator can delete the file
      * without restarting the node. */
@@ -234,7 +233,7 @@ static bool log_reason(struct discoverer *discoverer, const char *why)
     bool fresh = strcmp(why, discoverer->logged.text) != 0;
     if (fresh || now_ms - discoverer->logged_ms >= LOG_AGAIN_MS) {
         log_info("looking for the other nodes", "at=%s why=\"%s\"",
-                 discoverer->options->discover.name, why);
+                 discoverer->process->options.discover.name, why);
         snprintf(discoverer->logged.text, sizeof discoverer->logged, "%s", why);
         discoverer->logged_ms = now_ms;
     }
@@ -294,7 +293,6 @@ static struct discoverer *discoverer_open(struct process *process, struct error_
 {
     struct discoverer *discoverer = memory_new(sizeof *discoverer);
     discoverer->process = process;
-    discoverer->options = &process->options;
     discoverer->discovery.raft_addr = process->options.raft_addr;
     random_bytes(&discoverer->discovery.nonce, sizeof discoverer->discovery.nonce);
     discoverer->base = event_base_new();
@@ -305,7 +303,7 @@ static struct discoverer *discoverer_open(struct process *process, struct error_
     if (discoverer->sigterm == NULL || discoverer->sigint == NULL ||
         event_add(discoverer->sigterm, NULL) != 0 || event_add(discoverer->sigint, NULL) != 0)
         panic(EXIT_STATUS_IO, "cannot set up signal handlers");
-    if (ask_member_listen(discoverer->base, discoverer->options, process->peer_tls, on_request,
+    if (ask_member_listen(discoverer->base, &process->options, process->peer_tls, on_request,
                           &discoverer->discovery, &discoverer->server, why) == OK)
         return discoverer;
     error_text_set(why, "--raft-listen: %s", why->text);

@@ -12,35 +12,33 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { SOURCE_MAX = TEXT_SHELL_MAX + 32, ADVICE_MAX = SOURCE_MAX + 128 };
+enum { ADVICE_MAX = TEXT_SHELL_MAX + 160 };
 
-static void name_source(const char *path, uint64_t run, char out[SOURCE_MAX])
+/* Returns `start`, followed by the arguments that name the backup. */
+static const char *advice_for(const char *start, const char *path, uint64_t run,
+                              char out[ADVICE_MAX])
 {
     if (run == 0)
-        snprintf(out, SOURCE_MAX, "%s", SHELL_PATH(path));
+        snprintf(out, ADVICE_MAX, "%s%s", start, SHELL_PATH(path));
     else
-        snprintf(out, SOURCE_MAX, "%s --run=%" PRIu64, SHELL_PATH(path), run);
+        snprintf(out, ADVICE_MAX, "%s%s --run=%" PRIu64, start, SHELL_PATH(path), run);
+    return out;
 }
 
 static void advise_restore(struct report *report, const char *path, uint64_t run, const char *which)
 {
-    char source[SOURCE_MAX], advice[ADVICE_MAX];
-    name_source(path, run, source);
-    snprintf(advice, sizeof advice,
-             "on each node, with its flags and an empty data directory, run holdfast restore %s",
-             source);
-    noted(report, "survivor", advice, "%s has more", which);
+    const char *start =
+        "on each node, with its flags and an empty data directory, run holdfast restore ";
+    char advice[ADVICE_MAX];
+    noted(report, "survivor", advice_for(start, path, run, advice), "%s has more", which);
 }
 
 static void warn_of_relative(struct report *report, const char *path, uint64_t run)
 {
-    char source[SOURCE_MAX], advice[ADVICE_MAX];
-    name_source(path, run, source);
-    snprintf(advice, sizeof advice,
-             "restore it only if it has your latest writes; to see its keys: holdfast export "
-             "--backup=%s",
-             source);
-    warning(report, "survivor", advice,
+    const char *start =
+        "restore it only if it has your latest writes; to see its keys: holdfast export --backup=";
+    char advice[ADVICE_MAX];
+    warning(report, "survivor", advice_for(start, path, run, advice),
             "this backup may be from another cluster, before or after a restore or recovery");
 }
 

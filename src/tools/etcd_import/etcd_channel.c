@@ -222,12 +222,8 @@ static bool send_frames(struct channel *channel)
     struct encoded_items all = { 0 };
     const uint8_t *frame;
     bool sent = true;
-    for (;;) {
-        ssize_t size = nghttp2_session_mem_send(channel->session, &frame);
-        if (size <= 0)
-            break;
+    for (ssize_t size; (size = nghttp2_session_mem_send(channel->session, &frame)) > 0;)
         encoded_items_append(&all, slice_of(frame, (size_t)size));
-    }
     for (size_t at = 0; sent && at < all.size;) {
         errno = 0;
         ssize_t n = channel->ssl != NULL

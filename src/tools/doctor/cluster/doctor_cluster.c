@@ -199,11 +199,9 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     tree_copy_text(json, "name", out->name, sizeof out->name);
     tree_copy_text(json, "raft_addr", out->raft_addr, sizeof out->raft_addr);
     tree_copy_text(json, "cluster_id", out->cluster, sizeof out->cluster);
-    char lineage[LINEAGE_TEXT_MAX] = "";
-    tree_copy_text(json, "lineage", lineage, sizeof lineage);
     /* Only a restored or recovered cluster reports a lineage.  A cluster without a lineage is its
      * own origin. */
-    if (!lineage_parse(lineage, &out->lineage))
+    if (!lineage_parse(tree_text_or_empty(json, "lineage"), &out->lineage))
         out->lineage = (struct lineage){ .origin = strtoull(out->cluster, NULL, 16) };
     out->lineage.purpose = recovery_purpose_of(tree_text_or_empty(json, "purpose"));
     tree_copy_text(json, "state", out->state, sizeof out->state);

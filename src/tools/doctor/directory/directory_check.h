@@ -15,11 +15,10 @@ struct directory_check {
     struct directory_scan directory;
     /* The open log and state.  Each is NULL if its file is missing or cannot be opened. */
     struct readonly *log, *state;
-    /* The index and the term of the last entry that the node has dropped from the start of its log.
-     * Load `base` from disk before loading `applied`.  Otherwise a running node could apply and
-     * drop more entries in between, and doctor would see `base` > `applied` and report missing
-     * entries. */
-    uint64_t base, base_term;
+    /* The index of the last entry that the node has dropped from the start of its log.  Load `base`
+     * from disk before loading `applied`.  Otherwise a running node could apply and drop more
+     * entries in between, and doctor would see `base` > `applied` and report missing entries. */
+    uint64_t base;
     uint64_t applied;   /* The index of the last log entry that the state's file includes. */
     bool applied_known; /* False if the state cannot be read. */
     /* The index of the last snapshot that the node began to install, or 0 if there was none. */

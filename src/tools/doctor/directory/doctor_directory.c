@@ -138,7 +138,6 @@ static void read_log_rows(struct directory_check *check)
     if (readonly_verify_meta(check->log, &why) != OK)
         problem(check->report, "log", directory_check_advice(check), "%s", why.text);
     readonly_number(check->log, "base_index", &check->base);
-    readonly_number(check->log, "base_term", &check->base_term);
     if (readonly_row(check->log, "install", install, sizeof install))
         check->install = strtoull(install, NULL, 10);
     readonly_end(check->log);
