@@ -64,7 +64,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} saw the leader change {{ $value | humanize }} times in 15 minutes."
       # Over 1% of a node's writes to its log take more than 100 ms, or never finish, which can slow clients down.
-      # Another program is using the disk, or it is failing.
+      # The disk is too slow for the load, busy with another program, or failing.
       - alert: HoldfastSlowLog
         expr: histogram_quantile(0.99, rate(holdfast_log_write_seconds_bucket[5m])) > 0.1
           or max without (alarm) (holdfast_alarm{alarm="disk_stalled"}) == 1
