@@ -51,8 +51,7 @@ void buffer_add(struct buffer *buffer, const void *data, size_t size)
 {
     if (!buffer_reserve(buffer, size))
         return;
-    if (size > 0)
-        memcpy(buffer->data + buffer->size, data, size);
+    slice_copy(buffer->data + buffer->size, slice_of(data, size));
     buffer->size += size;
     buffer->data[buffer->size] = '\0';
 }
@@ -105,6 +104,12 @@ void param_bytes(struct buffer *target, const char *name, struct holdfast_bytes 
     param_add(target, name);
     buffer_text(target, "=");
     buffer_percent(target, bytes, true);
+}
+
+void param_number(struct buffer *target, const char *name, uint64_t value, const char *unit)
+{
+    param_add(target, name);
+    buffer_format(target, "=%llu%s", (unsigned long long)value, unit);
 }
 
 void param_optional(struct buffer *target, const char *name, struct holdfast_bytes bytes)

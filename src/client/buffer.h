@@ -31,6 +31,8 @@ void buffer_base64(struct buffer *buffer, struct holdfast_bytes bytes);
 void param_add(struct buffer *target, const char *text);
 void param_bytes(struct buffer *target, const char *name, struct holdfast_bytes bytes);
 void param_optional(struct buffer *target, const char *name, struct holdfast_bytes bytes);
+/* `unit` follows the number, and may be "". */
+void param_number(struct buffer *target, const char *name, uint64_t value, const char *unit);
 /* Appends `name=bytes`, percent-encoded, unless `bytes.data` is NULL.  For an empty value it
  * appends `name=`, whereas param_optional appends nothing.
  *

@@ -12,8 +12,9 @@
 
 #include <base/arithmetic.h>
 #include <base/encoding/json_tree.h>
+#include <base/os/clock.h>
+#include <base/slice.h>
 #include <client/buffer.h>
-#include <client/clock.h>
 #include <client/response_parser.h>
 #include <client/retry.h>
 #include <client/sent_operations.h>
@@ -37,7 +38,7 @@ struct until {
 
 static struct until in_ms(uint64_t ms)
 {
-    return (struct until){ .deadline_ms = monotonic_ms() + ms };
+    return (struct until){ .deadline_ms = clock_boot_ms() + ms };
 }
 
 /* ---- requests */
@@ -54,7 +55,7 @@ static void run_until(struct holdfast *db, const struct request *request, struct
                       struct result *result)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
-    call.timeout_ms = (uint32_t)max_u64(saturating_sub(until.deadline_ms, monotonic_ms()), 1);
+    call.timeout_ms = (uint32_t)max_u64(saturating_sub(until.deadline_ms, clock_boot_ms()), 1);
     struct request cancellable = *request;
     cancellable.cancel = until.cancel;
     result_clear(result);
@@ -115,8 +116,7 @@ static void remember(struct holdfast *db, enum leftover_kind kind, const struct 
     leftover->means_all_keys = request->means_all_keys;
     leftover->body_size = request->body.size;
     memcpy(leftover->request, request->target, target_size);
-    if (request->body.size > 0)
-        memcpy(leftover->request + target_size, request->body.data, request->body.size);
+    slice_copy(leftover->request + target_size, slice_of(request->body.data, request->body.size));
     handle_add_leftover(db, leftover);
 }
 
@@ -278,7 +278,7 @@ static void withdraw(struct holdfast *db, struct request request, const struct i
     run_until(db, &request, until, result);
     cJSON *json = has_succeeded(result) ? response_parse(&result->body) : NULL;
     const char *lease = tree_text(json, "lease");
-    if (lease != NULL && lease_id_is_valid(lease)) {
+    if (response_is_id(lease)) {
         snprintf(path, sizeof path, "/leases/%s", lease);
         request = revocation(path);
         run_until(db, &request, until, result);
@@ -346,7 +346,7 @@ static void *run_cleaner(void *arg)
     struct holdfast *db = arg;
     const struct cancel cancel = { .wanted = is_closing, .arg = db };
     for (bool is_finished = false; !is_finished;) {
-        const struct until until = { monotonic_ms() + db->timeout_ms, &cancel };
+        const struct until until = { clock_boot_ms() + db->timeout_ms, &cancel };
         if (!remove_leftovers(db, until) && !is_closing(db))
             nanosleep(&(struct timespec){ 0, CLEANER_PAUSE_MS * 1000000L }, NULL);
         pthread_mutex_lock(&db->lock);
@@ -396,7 +396,7 @@ bool holdfast_clean_up(struct holdfast *db, uint32_t timeout_ms)
     struct until until = in_ms(timeout_ms != 0 ? timeout_ms : db->timeout_ms);
     if (!remove_leftovers(db, until))
         return false;
-    until.deadline_ms = min_u64(until.deadline_ms, monotonic_ms() + BRIEF_MS);
+    until.deadline_ms = min_u64(until.deadline_ms, clock_boot_ms() + BRIEF_MS);
     free_large_responses(db, until);
     return true;
 }

@@ -7,7 +7,9 @@
 #include <client/exchange.h>
 
 #include <base/arithmetic.h>
-#include <client/clock.h>
+#include <base/encoding/text.h>
+#include <base/os/clock.h>
+#include <base/slice.h>
 #include <client/fork.h>
 #include <client/handle.h>
 #include <client/idempotency.h>
@@ -44,7 +46,6 @@ enum { RECEIVE_BUFFER_SIZE = 100 * 1024 };
 struct sending {
     struct exchange *exchange;
     const struct connection *connection;
-    CURL *curl;
     const struct cancel *cancel;
     const struct holdfast_sink *sink;
     size_t answer_max;
@@ -86,14 +87,14 @@ static bool is_for_sink(const struct sending *sending)
     long status = 0;
     if (sending->sink == NULL)
         return false;
-    curl_easy_getinfo(sending->curl, CURLINFO_RESPONSE_CODE, &status);
+    curl_easy_getinfo(sending->connection->curl, CURLINFO_RESPONSE_CODE, &status);
     return status == 200;
 }
 
 static void postpone_deadline(struct sending *sending)
 {
     sending->deadline_ms =
-        sending->silence_ms == 0 ? UINT64_MAX : monotonic_ms() + sending->silence_ms;
+        sending->silence_ms == 0 ? UINT64_MAX : clock_boot_ms() + sending->silence_ms;
 }
 
 /* Passes a piece of the response body to the application's callbacks.  Returns `size`, or 0 to make
@@ -152,8 +153,7 @@ static bool header_value(const char *line, size_t size, const char *name, char *
         end--;
     if ((size_t)(end - p) >= out_size)
         return false;
-    memcpy(out, p, (size_t)(end - p));
-    out[end - p] = '\0';
+    text_copy(out, out_size, slice_of(p, (size_t)(end - p)));
     return true;
 }
 
@@ -298,7 +298,7 @@ static void record_outcome(const struct holdfast *db, const char *node, CURLcode
                            const struct sending *sending, struct exchange *out)
 {
     long status = 0;
-    curl_easy_getinfo(sending->curl, CURLINFO_RESPONSE_CODE, &status);
+    curl_easy_getinfo(sending->connection->curl, CURLINFO_RESPONSE_CODE, &status);
     out->status = (int)status;
     out->end = out->body.failed && sending->sends_begun == 0 ? EXCHANGE_NO_MEMORY
                                                              : classify_end(code, sending);
@@ -314,7 +314,7 @@ static void record_outcome(const struct holdfast *db, const char *node, CURLcode
 static CURLcode transfer(struct sending *sending)
 {
     postpone_deadline(sending);
-    return fork_perform(sending->connection->multi, sending->curl, sending->cancel,
+    return fork_perform(sending->connection->multi, sending->connection->curl, sending->cancel,
                         &sending->deadline_ms);
 }
 
@@ -327,7 +327,7 @@ static CURLcode transfer(struct sending *sending)
 static CURLcode perform(const char *node, struct sending *sending)
 {
     struct exchange *out = sending->exchange;
-    CURL *curl = sending->curl;
+    CURL *curl = sending->connection->curl;
     if (!resolve_is_needed(node))
         return transfer(sending);
     struct curl_slist *forget = resolve_forget(node), *addresses = NULL;
@@ -341,10 +341,10 @@ static CURLcode perform(const char *node, struct sending *sending)
     if (sending->needs_lookup && sending->sends_begun > 0) {
         snprintf(out->error, sizeof(out->error), "connection closed");
     } else if (sending->needs_lookup) {
-        uint64_t began_ms = monotonic_ms();
+        uint64_t began_ms = clock_boot_ms();
         code = resolve_node(node, &addresses, out->error, sizeof(out->error));
         if (code == CURLE_OK) {
-            out->lookup_ms = monotonic_ms() - began_ms;
+            out->lookup_ms = clock_boot_ms() - began_ms;
             curl_easy_setopt(curl, CURLOPT_RESOLVE, addresses);
             curl_easy_setopt(curl, CURLOPT_RESOLVER_START_FUNCTION, NULL);
             code = transfer(sending);
@@ -367,7 +367,6 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
 {
     struct sending sending = { .exchange = out,
                                .connection = connection,
-                               .curl = connection->curl,
                                .cancel = request->cancel,
                                .sink = request->sink,
                                .answer_max = db->answer_max };
@@ -380,10 +379,8 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
     out->snapshot.node = node;
     buffer_format(&url, "%s", node);
     buffer_text(&url, request->target);
-    uint32_t node_ms = node_timeout_ms(timeout_ms);
     if (request->takes_timeout)
-        buffer_format(&url, "%ctimeout=%ums", strchr(request->target, '?') == NULL ? '?' : '&',
-                      node_ms);
+        param_number(&url, "timeout", node_timeout_ms(timeout_ms), "ms");
     /* A request that has one of the following parameters also has `timeout`, so they begin with
      * `&`. */
     if (request->wait_ms > 0)
@@ -392,8 +389,8 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
         buffer_format(&url, "&resume=%s", request->resume);
     if (request->key != NULL && request->key->key[0] != '\0')
         buffer_format(&url, "&idempotency_window=%us", request->key->window_s);
-    if (request->forbids_redirect && !url.failed)
-        buffer_text(&url, strchr(url.data, '?') == NULL ? "?redirect=0" : "&redirect=0");
+    if (request->forbids_redirect)
+        param_add(&url, "redirect=0");
     if (headers != NULL && !url.failed && set_options(curl, request, url.data, headers, &sending)) {
         curl_easy_setopt(curl, CURLOPT_USERAGENT, db->user_agent);
         tls_set_curl_options(curl, db);
@@ -413,7 +410,7 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
         }
         curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)connect_ms);
         record_outcome(db, node, perform(node, &sending), &sending, out);
-        connection->used_ms = monotonic_ms();
+        connection->used_ms = clock_boot_ms();
         /* The options point to this call's stack.  Clear them before the connection is reused. */
         curl_easy_reset(curl);
     }

@@ -15,9 +15,9 @@
 #include <client/fork.h>
 
 #include <base/arithmetic.h>
+#include <base/os/clock.h>
 #include <base/os/tcp.h>
 #include <client/buffer.h>
-#include <client/clock.h>
 #include <client/curl_handles.h>
 #include <client/handle.h>
 
@@ -210,7 +210,7 @@ CURLcode fork_perform(CURLM *multi, CURL *curl, const struct cancel *cancel,
         code = curl_multi_perform(multi, &running);
         if (code != CURLM_OK || running == 0)
             break;
-        uint64_t left_ms = saturating_sub(*deadline_ms, monotonic_ms());
+        uint64_t left_ms = saturating_sub(*deadline_ms, clock_boot_ms());
         fork_allow();
         code = curl_multi_poll(multi, NULL, 0, (int)min_u64(left_ms, POLL_MS), NULL);
         if ((cancel != NULL && cancel->wanted(cancel->arg)) || fork_is_inherited(began))

@@ -2,6 +2,9 @@
  * idle connections that its threads share. */
 #include <client/handle.h>
 
+#include <base/encoding/text.h>
+#include <base/error_text.h>
+#include <base/slice.h>
 #include <client/buffer.h>
 #include <client/fork.h>
 #include <client/tls_errors.h>
@@ -35,14 +38,12 @@ static void init_curl(void)
 
 /* Before 7.87, libcurl lets OpenSSL write to the socket, so a node that goes away would kill the
  * application with SIGPIPE.  The loaded library can be older than the one that configure saw. */
-static bool curl_is_recent(char why[HOLDFAST_MESSAGE_MAX])
+static bool curl_is_recent(struct error_text *why)
 {
     const curl_version_info_data *loaded = curl_version_info(CURLVERSION_NOW);
     if (loaded->version_num >= CURL_VERSION_BITS(7, 87, 0))
         return true;
-    snprintf(why, HOLDFAST_MESSAGE_MAX, "libcurl %s is too old; install libcurl 7.87 or newer",
-             loaded->version);
-    return false;
+    return reject(why, "libcurl %s is too old; install libcurl 7.87 or newer", loaded->version);
 }
 
 static void handle_free(struct holdfast *db)
@@ -62,7 +63,7 @@ static enum holdfast_error open_fail(struct holdfast *db, enum holdfast_error er
                                      const char *why, char *message)
 {
     if (message != NULL)
-        snprintf(message, HOLDFAST_MESSAGE_MAX, "%s", why);
+        text_copy(message, HOLDFAST_MESSAGE_MAX, slice_text(why));
     handle_free(db);
     return error;
 }
@@ -80,7 +81,7 @@ enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_o
 {
     struct holdfast_options o = HOLDFAST_OPTIONS_INIT;
     struct buffer agent = { 0 };
-    char why[HOLDFAST_MESSAGE_MAX] = "";
+    struct error_text why;
     *out = NULL;
     if (options != NULL)
         memcpy(&o, options, options->size < sizeof(o) ? options->size : sizeof(o));
@@ -92,17 +93,17 @@ enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_o
         !copy_text(o.key, &db->key))
         return open_fail(db, HOLDFAST_NO_MEMORY, "out of memory", message);
     if (o.token != NULL && !token_is_valid(o.token)) {
-        snprintf(why, sizeof(why),
-                 "the token has spaces or line breaks, or is longer than %d characters", TOKEN_MAX);
-        return open_fail(db, HOLDFAST_BAD_ARGUMENT, why, message);
+        error_text_set(&why, "the token has spaces or line breaks, or is longer than %d characters",
+                       TOKEN_MAX);
+        return open_fail(db, HOLDFAST_BAD_ARGUMENT, why.text, message);
     }
     snprintf(db->token, sizeof(db->token), "%s", o.token != NULL ? o.token : "");
     db->read_token = o.read_token;
     db->read_token_arg = o.read_token_arg;
     db->nodes.protect_token = db->token[0] != '\0' && !o.insecure;
-    if (!tls_check_files(db, why) ||
-        !nodes_init(&db->nodes, endpoints, db->cacert != NULL || db->cert != NULL, why))
-        return open_fail(db, HOLDFAST_BAD_ARGUMENT, why, message);
+    if (!tls_check_files(db, &why) ||
+        !nodes_init(&db->nodes, endpoints, db->cacert != NULL || db->cert != NULL, &why))
+        return open_fail(db, HOLDFAST_BAD_ARGUMENT, why.text, message);
     if (o.user_agent != NULL) {
         buffer_text(&agent, o.user_agent);
         buffer_text(&agent, " ");
@@ -110,8 +111,8 @@ enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_o
     buffer_text(&agent, "libholdfast/" PACKAGE_VERSION);
     db->user_agent = agent.data;
     pthread_once(&curl_once, init_curl);
-    if (!curl_is_recent(why))
-        return open_fail(db, HOLDFAST_BAD_ARGUMENT, why, message);
+    if (!curl_is_recent(&why))
+        return open_fail(db, HOLDFAST_BAD_ARGUMENT, why.text, message);
     if (agent.failed || !has_fork_handlers)
         return open_fail(db, HOLDFAST_NO_MEMORY, "out of memory", message);
     db->timeout_ms = o.timeout_ms == 0 ? DEFAULT_TIMEOUT_MS : o.timeout_ms;

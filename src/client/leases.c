@@ -1,8 +1,9 @@
 /* leases.c - leases and locks that the library renews in the background.
  *
  * After a successful renewal, a lease is certain to last for its time to live (TTL), counted from
- * the moment when the renewal was *sent*.  One thread renews the lease four times per TTL, or more
- * often if the TTL is long.
+ * the moment when the renewal was *sent*.  A lease keeps running out while this machine is
+ * suspended, so the library reads the boot clock, which counts that time too.  One thread renews
+ * the lease four times per TTL, or more often if the TTL is long.
  *
  * If renewals fail, the lease counts as lost when only a quarter of the TTL is left.  The
  * application then has time to stop before another client gets the lock.  A second thread reports
@@ -14,9 +15,9 @@
  * also checks that key. */
 #include <base/arithmetic.h>
 #include <base/encoding/json_tree.h>
+#include <base/os/clock.h>
 #include <client/buffer.h>
 #include <client/clean_up.h>
-#include <client/clock.h>
 #include <client/fork.h>
 #include <client/handle.h>
 #include <client/idempotency.h>
@@ -64,8 +65,8 @@ struct holdfast_lease {
     pthread_mutex_t lock; /* Protects `stopped` and `valid_until_ms`. */
     pthread_cond_t changed;
     bool stopped; /* True once the lease was closed or lost.  Both threads then end. */
-    /* The lease is certain to last until this time, on the clock of monotonic_ms().  It is 0 if the
-     * cluster has reported that the lease is gone. */
+    /* The lease is certain to last until this time, on the clock of clock_boot_ms().  It is 0 if
+     * the cluster has reported that the lease is gone. */
     uint64_t valid_until_ms;
 };
 
@@ -108,9 +109,8 @@ static struct holdfast_result *renew(struct holdfast_lease *lease, uint64_t time
     struct buffer target = { 0 };
     buffer_format(&target, "/leases/%s/keepalive", lease->id);
     call.timeout_ms = (uint32_t)min_u64(timeout_ms, lease->db->timeout_ms);
-    uint64_t sent_ms = monotonic_ms();
-    struct holdfast_result *r =
-        request_run(lease->db, request, &target, NULL, &call, RESPONSE_DOCUMENT);
+    uint64_t sent_ms = clock_boot_ms();
+    struct holdfast_result *r = request_run(lease->db, request, &target, &call, RESPONSE_DOCUMENT);
     if (r->error == HOLDFAST_OK && lease->key.size > 0 && !confirms_key(lease, r)) {
         holdfast_result_free(r);
         r = check_key(lease, &call);
@@ -191,9 +191,9 @@ static void *renew_loop(void *arg)
             break;
         if (left_ms > renew_at_left_ms) {
             pause_ms = left_ms - renew_at_left_ms;
-        } else if (monotonic_ms() < retry_at_ms &&
+        } else if (clock_boot_ms() < retry_at_ms &&
                    token_version == handle_token_version(lease->db)) {
-            pause_ms = saturating_sub(retry_at_ms, monotonic_ms());
+            pause_ms = saturating_sub(retry_at_ms, clock_boot_ms());
         } else {
             token_version = handle_token_version(lease->db);
             struct holdfast_result *r = renew(lease, timeout_ms);
@@ -207,7 +207,7 @@ static void *renew_loop(void *arg)
             /* It may also end just in time, so no pause takes all that is left. */
             uint64_t most_ms =
                 left_ms > 0 ? max_u64(left_ms / 2, REFUSED_PAUSE_MIN_MS) : backoff_ms;
-            retry_at_ms = monotonic_ms() + min_u64(backoff_ms, most_ms);
+            retry_at_ms = clock_boot_ms() + min_u64(backoff_ms, most_ms);
             holdfast_result_free(r);
             pause_ms = left_ms > 0 ? RENEW_AGAIN_MS : SLEEP_MAX_MS;
         }
@@ -274,7 +274,7 @@ static bool read_grant(struct holdfast_lease *lease, struct holdfast_result *r)
     cJSON *json = response_parse(&result->body);
     const char *id = tree_text(json, "lease");
     double token = cJSON_GetNumberValue(tree_get(json, "token"));
-    bool valid = id != NULL && lease_id_is_valid(id);
+    bool valid = response_is_id(id);
     if (valid)
         memcpy(lease->id, id, ID_SIZE);
     /* If the response is for a lock, it also has a fencing token and the lock's key. */
@@ -349,7 +349,7 @@ struct holdfast_result *holdfast_lease_open(struct holdfast *db,
     if (lease == NULL)
         return result_no_memory(HOLDFAST_NOT_APPLIED);
     snprintf(body, sizeof(body), "{\"ttl\":\"%" PRIu64 "ms\"}", lease->options.ttl_ms);
-    lease->valid_until_ms = monotonic_ms() + lease->options.ttl_ms;
+    lease->valid_until_ms = clock_boot_ms() + lease->options.ttl_ms;
     return start_renewing(lease, holdfast_request(db, "POST", "/leases", holdfast_text(body), NULL),
                           out);
 }
@@ -409,9 +409,8 @@ static struct holdfast_result *request_lock(struct holdfast_lease *lease,
     request.last_key = &key;
     request.last_resume = &resume;
     target.failed = target.failed || body.failed;
-    lease->valid_until_ms = monotonic_ms() + lease->options.ttl_ms;
-    struct holdfast_result *r =
-        request_run(lease->db, request, &target, NULL, &call, RESPONSE_DOCUMENT);
+    lease->valid_until_ms = clock_boot_ms() + lease->options.ttl_ms;
+    struct holdfast_result *r = request_run(lease->db, request, &target, &call, RESPONSE_DOCUMENT);
     if (error_is_outage(r->error))
         leave_queue(lease, name, request);
     wipe_secret(key.token, sizeof key.token);
@@ -452,7 +451,7 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
     *out = NULL;
     if (lease == NULL)
         return result_no_memory(HOLDFAST_NOT_APPLIED);
-    uint64_t begun_ms = monotonic_ms(), wait_ms = lease->options.wait_ms, left_ms = wait_ms;
+    uint64_t begun_ms = clock_boot_ms(), wait_ms = lease->options.wait_ms, left_ms = wait_ms;
     for (;;) {
         unsigned token_version = handle_token_version(db);
         struct holdfast_result *r = request_lock(lease, name, left_ms);
@@ -464,7 +463,7 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
         }
         if (cancelled)
             return cancel_lock(lease, r);
-        left_ms = saturating_sub(wait_ms, monotonic_ms() - begun_ms);
+        left_ms = saturating_sub(wait_ms, clock_boot_ms() - begun_ms);
         bool has_lost_place = r->error == HOLDFAST_CONDITION_FAILED;
         bool may_wait_on = has_lost_place || handle_renew_token(db, r, token_version);
         if (!may_wait_on || left_ms < WAIT_MIN_MS)
@@ -512,5 +511,5 @@ uint64_t holdfast_lease_left_ms(struct holdfast_lease *lease)
     pthread_mutex_lock(&lease->lock);
     uint64_t valid_until_ms = lease->valid_until_ms;
     pthread_mutex_unlock(&lease->lock);
-    return saturating_sub(valid_until_ms, monotonic_ms());
+    return saturating_sub(valid_until_ms, clock_boot_ms());
 }

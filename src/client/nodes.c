@@ -5,6 +5,7 @@
  * added: from here, the address that a node advertises may lead to another cluster. */
 #include <client/nodes.h>
 
+#include <base/slice.h>
 #include <client/resolve.h>
 
 #include <stdio.h>
@@ -35,16 +36,14 @@ static bool is_host_char(char c, bool bracketed)
     return bracketed ? c == ':' : (c >= 'g' && c <= 'z') || c == '-' || c == '_';
 }
 
-static bool url_fail(char *why, const char *text, size_t size, const char *what)
+static bool url_fail(struct error_text *why, const char *text, size_t size, const char *what)
 {
     size_t hidden = size; /* A password may stand before an "@". */
     while (hidden > 0 && text[hidden - 1] != '@')
         hidden--;
     int shown = size - hidden > 100 ? 100 : (int)(size - hidden);
-    snprintf(why, HOLDFAST_MESSAGE_MAX,
-             "endpoint \"%s%.*s\" %s, write it like http://localhost:8001",
-             hidden > 0 ? "...@" : "", shown, text + hidden, what);
-    return false;
+    return reject(why, "endpoint \"%s%.*s\" %s, write it like http://localhost:8001",
+                  hidden > 0 ? "...@" : "", shown, text + hidden, what);
 }
 
 /* Parses a host name or a bracketed IPv6 address at `p` into `url->host`, in lower case.  Returns
@@ -74,15 +73,10 @@ static const char *parse_host(const char *p, const char *end, struct url *url)
 
 static bool parse_port(const char *p, const char *end, unsigned *port)
 {
-    unsigned value = 0;
-    if (p == end || end - p > 5)
+    uint64_t value;
+    if (end - p > 5 || !slice_number(slice_of(p, (size_t)(end - p)), &value))
         return false;
-    for (; p < end; p++) {
-        if (!is_digit(*p))
-            return false;
-        value = value * 10 + (unsigned)(*p - '0');
-    }
-    *port = value;
+    *port = (unsigned)value;
     return value >= 1 && value <= 65535;
 }
 
@@ -100,14 +94,14 @@ static bool is_bare_port(const char *p, const char *end)
         return false;
     if (*p == ':')
         p++;
-    while (p < end && is_digit(*p))
+    while (p != end && is_digit(*p))
         p++;
     return p == end;
 }
 
 /* Parses one entry of a list of endpoints into *url.  Parts that the entry omits keep the values
  * already in *url.  On error, returns false with a message in `why`. */
-static bool url_read(const char *text, size_t size, struct url *url, char *why)
+static bool url_read(const char *text, size_t size, struct url *url, struct error_text *why)
 {
     const char *p = text, *end = text + size;
     if (size >= 7 && strncmp(p, "http://", 7) == 0) {
@@ -119,7 +113,7 @@ static bool url_read(const char *text, size_t size, struct url *url, char *why)
     } else if (has_scheme(p, end)) {
         return url_fail(why, text, size, "is neither http nor https");
     }
-    if (p < end && end[-1] == '/')
+    if (p != end && end[-1] == '/')
         end--;
     if (is_bare_port(p, end) && (p == text || *p == ':'))
         return parse_port(*p == ':' ? p + 1 : p, end, &url->port) ||
@@ -137,7 +131,7 @@ static bool url_read(const char *text, size_t size, struct url *url, char *why)
 }
 
 bool url_parse(const char *text, size_t size, const char *before, char out[HOLDFAST_URL_MAX],
-               char why[HOLDFAST_MESSAGE_MAX])
+               struct error_text *why)
 {
     struct url url = { .host = "localhost", .port = DEFAULT_PORT };
     if (before[0] != '\0' && !url_read(before, strlen(before), &url, why))
@@ -169,15 +163,15 @@ bool url_is_https(const char *url)
     return strncmp(url, "https:", 6) == 0;
 }
 
-bool nodes_may_send(const struct nodes *nodes, const char *url, char why[HOLDFAST_MESSAGE_MAX])
+bool nodes_may_send(const struct nodes *nodes, const char *url, struct error_text *why)
 {
     if (!nodes->protect_token || url_is_https(url) || url_is_loopback(url))
         return true;
-    snprintf(why, HOLDFAST_MESSAGE_MAX,
-             "the token would cross the network in plain text to %s: write https%s, or allow it "
-             "with `insecure` (--insecure)",
-             url, url + 4);
-    return false;
+    return reject(
+        why,
+        "the token would cross the network in plain text to %s: write https%s, or allow it "
+        "with `insecure` (--insecure)",
+        url, url + 4);
 }
 
 static struct known_node *find_node(struct nodes *nodes, const char *url)
@@ -189,8 +183,7 @@ static struct known_node *find_node(struct nodes *nodes, const char *url)
     return NULL;
 }
 
-bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
-                char why[HOLDFAST_MESSAGE_MAX])
+bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls, struct error_text *why)
 {
     static const char separators[] = ", \t\r\n";
     char before[HOLDFAST_URL_MAX] = "";
@@ -208,33 +201,30 @@ bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
         p += size;
         if (find_node(nodes, url) != NULL)
             continue;
-        if (nodes->n_endpoints == HOLDFAST_ENDPOINTS_MAX) {
-            snprintf(why, HOLDFAST_MESSAGE_MAX, "more than %d endpoints; list only some nodes",
-                     HOLDFAST_ENDPOINTS_MAX);
-            return false;
-        }
+        if (nodes->n_endpoints == HOLDFAST_ENDPOINTS_MAX)
+            return reject(why, "more than %d endpoints; list only some nodes",
+                          HOLDFAST_ENDPOINTS_MAX);
         memcpy(nodes->slots[nodes->n_endpoints++].url, url, sizeof(url));
     }
-    if (nodes->n_endpoints == 0) {
-        snprintf(why, HOLDFAST_MESSAGE_MAX,
-                 "no endpoint given, name the nodes like http://localhost:8001,8002,8003");
-        return false;
-    }
+    if (nodes->n_endpoints == 0)
+        return reject(why,
+                      "no endpoint given, name the nodes like http://localhost:8001,8002,8003");
     return true;
 }
 
 bool nodes_find_endpoint(const struct nodes *nodes, const char *from, const char *text,
                          char out[HOLDFAST_URL_MAX])
 {
-    char why[HOLDFAST_MESSAGE_MAX], secure[HOLDFAST_URL_MAX + 16];
+    struct error_text why;
+    char secure[HOLDFAST_URL_MAX + 16];
     if (text[0] == '\0' || strstr(text, "://") == NULL ||
-        !url_parse(text, strlen(text), "", out, why))
+        !url_parse(text, strlen(text), "", out, &why))
         return false;
     /* Never downgrade to plain text: if a response over https contains an http:// URL, change it to
      * https://. */
     if (url_is_https(from) && !url_is_https(out)) {
         snprintf(secure, sizeof(secure), "https%s", out + 4);
-        if (!url_parse(secure, strlen(secure), "", out, why))
+        if (!url_parse(secure, strlen(secure), "", out, &why))
             return false;
     }
     return find_node((struct nodes *)nodes, out) != NULL;

@@ -5,6 +5,7 @@
 #ifndef CLIENT_NODES_H
 #define CLIENT_NODES_H
 
+#include <base/error_text.h>
 #include <holdfast/client.h>
 
 enum {
@@ -15,7 +16,7 @@ enum {
 
 struct known_node {
     char url[HOLDFAST_URL_MAX];
-    /* The node has failed, so other nodes are tried first until this time (monotonic_ms). */
+    /* The node has failed, so other nodes are tried first until this time (clock_boot_ms). */
     uint64_t avoid_until_ms;
     /* Until this time, the node gets requests without a readiness check first. */
     uint64_t ready_until_ms;
@@ -35,16 +36,15 @@ struct nodes {
  * `before` is the parsed previous entry, or "" for the first entry.  A missing scheme, host
  * or port is that of `before`.  Returns false, with a message in `why`, if the entry is invalid. */
 bool url_parse(const char *text, size_t size, const char *before, char out[HOLDFAST_URL_MAX],
-               char why[HOLDFAST_MESSAGE_MAX]);
+               struct error_text *why);
 bool url_is_https(const char *url);
 /* Fills `nodes` from the list of endpoints.  If `tls` is true, the default scheme is https.  The
  * caller must already have set nodes->protect_token.  On failure, returns
  * false with a message in `why`. */
-bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
-                char why[HOLDFAST_MESSAGE_MAX]);
+bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls, struct error_text *why);
 /* Returns false, with a message in `why`, if a request to `url` would send the token to another
  * machine in plain text. */
-bool nodes_may_send(const struct nodes *nodes, const char *url, char why[HOLDFAST_MESSAGE_MAX]);
+bool nodes_may_send(const struct nodes *nodes, const char *url, struct error_text *why);
 /* Returns true if `text`, a URL in a response from the node `from`, is one of the endpoints, and
  * then writes it to `out` as "scheme://host:port". */
 bool nodes_find_endpoint(const struct nodes *nodes, const char *from, const char *text,

@@ -7,6 +7,8 @@
 
 #include <base/encoding/base64.h>
 #include <base/encoding/json_tree.h>
+#include <base/encoding/text.h>
+#include <base/error_text.h>
 #include <base/slice.h>
 #include <client/clean_up.h>
 #include <client/handle.h>
@@ -28,12 +30,6 @@ struct holdfast_call request_call_with_defaults(const struct holdfast_call *call
     if (call != NULL)
         memcpy(&c, call, call->size < sizeof(c) ? call->size : sizeof(c));
     return c;
-}
-
-static void add_number(struct buffer *target, const char *name, uint64_t value, const char *unit)
-{
-    param_add(target, name);
-    buffer_format(target, "=%llu%s", (unsigned long long)value, unit);
 }
 
 /* Returns true if the key must be sent as ?key= instead of in the URL's path.  A proxy may rewrite
@@ -71,7 +67,7 @@ static void add_key(struct buffer *target, struct holdfast_bytes key)
 static void add_condition(struct buffer *target, const struct holdfast_call *call)
 {
     if (call->conditional)
-        add_number(target, "if_revision", call->if_revision, "");
+        param_number(target, "if_revision", call->if_revision, "");
 }
 
 static void add_consistency(struct buffer *target, const struct holdfast_call *call)
@@ -80,9 +76,9 @@ static void add_consistency(struct buffer *target, const struct holdfast_call *c
         param_add(target,
                   call->consistency == HOLDFAST_LEASE ? "consistency=lease" : "consistency=stale");
     if (call->max_stale_ms != 0)
-        add_number(target, "max_stale", call->max_stale_ms, "ms");
+        param_number(target, "max_stale", call->max_stale_ms, "ms");
     if (call->min_revision != 0)
-        add_number(target, "min_revision", call->min_revision, "");
+        param_number(target, "min_revision", call->min_revision, "");
 }
 
 static bool key_is_valid(struct holdfast_bytes key)
@@ -103,11 +99,11 @@ static struct holdfast_result *refuse_key(struct holdfast_bytes key)
  * empty prefix recommends it. */
 static struct holdfast_result *refuse_prefix(struct holdfast_bytes prefix, const char *for_all_keys)
 {
-    char why[HOLDFAST_MESSAGE_MAX];
     if (prefix.size > 0)
         return refuse_key(prefix);
-    snprintf(why, sizeof why, "the prefix is empty; to change all keys, use %s", for_all_keys);
-    return result_failure(HOLDFAST_BAD_ARGUMENT, why);
+    struct error_text why;
+    error_text_set(&why, "the prefix is empty; to change all keys, use %s", for_all_keys);
+    return result_failure(HOLDFAST_BAD_ARGUMENT, why.text);
 }
 
 static void run_and_parse(struct holdfast *db, const struct request *request,
@@ -132,19 +128,16 @@ static void run_operations(struct holdfast *db, struct request request,
 }
 
 struct holdfast_result *request_run(struct holdfast *db, struct request request,
-                                    struct buffer *target, struct buffer *body,
-                                    const struct holdfast_call *call, enum response_kind kind)
+                                    struct buffer *target, const struct holdfast_call *call,
+                                    enum response_kind kind)
 {
-    bool out_of_memory = target->failed || (body != NULL && body->failed);
-    struct result *result = out_of_memory ? NULL : result_new();
+    struct result *result = target->failed ? NULL : result_new();
     request.target = target->data;
     if (result != NULL && kind == RESPONSE_BATCH)
         run_operations(db, request, call, result);
     else if (result != NULL)
         run_and_parse(db, &request, call, kind, result);
     buffer_free(target);
-    if (body != NULL)
-        buffer_free(body);
     return result_finish(result);
 }
 
@@ -166,7 +159,10 @@ static struct holdfast_result *post_json(struct holdfast *db, const char *path, 
     request.is_write = effects.is_write;
     request.means_all_keys = effects.means_all_keys;
     buffer_text(&target, path);
-    return request_run(db, request, &target, body, &c, kind);
+    target.failed = target.failed || body->failed;
+    struct holdfast_result *result = request_run(db, request, &target, &c, kind);
+    buffer_free(body);
+    return result;
 }
 
 static struct holdfast_result *run_read(struct holdfast *db, struct buffer *target,
@@ -181,7 +177,7 @@ static struct holdfast_result *run_read(struct holdfast *db, struct buffer *targ
     add_consistency(target, call);
     if (call->at != NULL)
         param_bytes(target, "at", holdfast_text(call->at));
-    return request_run(db, request, target, NULL, call, kind);
+    return request_run(db, request, target, call, kind);
 }
 
 /* ---- keys and values */
@@ -214,11 +210,11 @@ struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes 
     if (c.ttl_ms == HOLDFAST_TTL_KEEP)
         param_add(&target, "ttl=keep");
     else if (c.ttl_ms > 0)
-        add_number(&target, "ttl", c.ttl_ms, "ms");
+        param_number(&target, "ttl", c.ttl_ms, "ms");
     if (c.lease != NULL)
         param_bytes(&target, "lease", holdfast_text(c.lease));
     struct request request = request_write("PUT", "application/octet-stream", value);
-    return request_run(db, request, &target, NULL, &c, RESPONSE_PUT);
+    return request_run(db, request, &target, &c, RESPONSE_PUT);
 }
 
 struct holdfast_result *holdfast_touch(struct holdfast *db, struct holdfast_bytes key,
@@ -230,9 +226,9 @@ struct holdfast_result *holdfast_touch(struct holdfast *db, struct holdfast_byte
         return refuse_key(key);
     buffer_text(&target, "/touch");
     param_bytes(&target, "key", key);
-    add_number(&target, "ttl", ttl_ms, "ms");
+    param_number(&target, "ttl", ttl_ms, "ms");
     add_condition(&target, &c);
-    return request_run(db, request_write("POST", NULL, NO_BODY), &target, NULL, &c, RESPONSE_PUT);
+    return request_run(db, request_write("POST", NULL, NO_BODY), &target, &c, RESPONSE_PUT);
 }
 
 struct holdfast_result *holdfast_delete(struct holdfast *db, struct holdfast_bytes key,
@@ -244,8 +240,7 @@ struct holdfast_result *holdfast_delete(struct holdfast *db, struct holdfast_byt
         return refuse_key(key);
     add_key(&target, key);
     add_condition(&target, &c);
-    return request_run(db, request_write("DELETE", NULL, NO_BODY), &target, NULL, &c,
-                       RESPONSE_DELETE);
+    return request_run(db, request_write("DELETE", NULL, NO_BODY), &target, &c, RESPONSE_DELETE);
 }
 
 static struct holdfast_result *delete_under(struct holdfast *db, struct holdfast_bytes prefix,
@@ -257,7 +252,7 @@ static struct holdfast_result *delete_under(struct holdfast *db, struct holdfast
     param_bytes(&target, "prefix", prefix);
     struct request request = request_write("DELETE", NULL, NO_BODY);
     request.means_all_keys = prefix.size == 0;
-    return request_run(db, request, &target, NULL, &c, RESPONSE_DELETE);
+    return request_run(db, request, &target, &c, RESPONSE_DELETE);
 }
 
 struct holdfast_result *holdfast_delete_prefix(struct holdfast *db, struct holdfast_bytes prefix,
@@ -276,7 +271,7 @@ static void add_paging(struct buffer *target, const char *cursor, uint32_t limit
 {
     param_optional(target, "cursor", holdfast_text(cursor != NULL ? cursor : ""));
     if (limit != 0)
-        add_number(target, "limit", limit, "");
+        param_number(target, "limit", limit, "");
     if (keys_only)
         param_add(target, "keys_only=1");
 }
@@ -306,7 +301,7 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
     param_if_set(&target, "match", all.match);
     add_paging(&target, all.cursor, all.limit, all.keys_only);
     if (all.count_only)
-        add_number(&target, "count_only", 1, "");
+        param_number(&target, "count_only", 1, "");
     if (all.descending)
         param_add(&target, "order=desc");
     struct holdfast_result *result = run_read(db, &target, &c, RESPONSE_LIST);
@@ -338,7 +333,7 @@ struct holdfast_result *holdfast_lock_state(struct holdfast *db, struct holdfast
     buffer_text(&target, "/locks/");
     buffer_percent(&target, name, false);
     if (limit > 1)
-        buffer_format(&target, "?limit=%llu", (unsigned long long)limit);
+        param_number(&target, "limit", limit, "");
     return run_read(db, &target, &c, RESPONSE_LOCK_STATE);
 }
 
@@ -459,14 +454,11 @@ static bool json_op_lacks_separator(const cJSON *op)
 }
 
 /* Names an operation as a node does.  `list` is "operations", "then" or "else".  Returns false. */
-static bool refuse_op(const char *list, size_t index, const char *fault,
-                      char why[HOLDFAST_MESSAGE_MAX])
+static bool refuse_op(const char *list, size_t index, const char *fault, struct error_text *why)
 {
     if (strcmp(list, "operations") == 0)
-        snprintf(why, HOLDFAST_MESSAGE_MAX, "operation %zu: %s", index, fault);
-    else
-        snprintf(why, HOLDFAST_MESSAGE_MAX, "\"%.20s\", operation %zu: %s", list, index, fault);
-    return false;
+        return reject(why, "operation %zu: %s", index, fault);
+    return reject(why, "\"%.20s\", operation %zu: %s", list, index, fault);
 }
 
 static const char *json_op_fault(const cJSON *op)
@@ -481,7 +473,7 @@ static const char *json_op_fault(const cJSON *op)
 /* If all operations only read, the request is no write.  It is then sent without an idempotency
  * key, which lets the node serve it without writing to the Raft log. */
 static bool check_json_ops(struct holdfast_bytes json, struct effects *effects,
-                           char why[HOLDFAST_MESSAGE_MAX])
+                           struct error_text *why)
 {
     cJSON *tree = cJSON_ParseWithLength(json.data, json.size);
     bool is_object = cJSON_IsObject(tree), ok = true;
@@ -508,9 +500,9 @@ static struct holdfast_result *post_operations(struct holdfast *db, const char *
     if (json.size == 0 || json.data == NULL)
         return result_failure(HOLDFAST_BAD_ARGUMENT, if_empty);
     struct effects effects = { 0 };
-    char why[HOLDFAST_MESSAGE_MAX];
-    if (!check_json_ops(json, &effects, why))
-        return result_failure(HOLDFAST_BAD_ARGUMENT, why);
+    struct error_text why;
+    if (!check_json_ops(json, &effects, &why))
+        return result_failure(HOLDFAST_BAD_ARGUMENT, why.text);
     buffer_add(&body, json.data, json.size);
     return post_json(db, path, &body, effects, call, RESPONSE_BATCH);
 }
@@ -586,13 +578,10 @@ static void add_op(struct buffer *body, const struct holdfast_op *op, bool first
  * request's JSON unescaped. */
 static bool is_count(struct holdfast_bytes text)
 {
-    const char *digits = text.data;
-    if (text.size > 0 && digits[0] == '0')
-        return false;
-    for (size_t i = 0; i < text.size; i++)
-        if (digits[i] < '0' || digits[i] > '9')
-            return false;
-    return text.size < 10;
+    uint64_t count;
+    return text.size == 0 ||
+           (text.size < 10 && text_read_number(slice_of(text.data, text.size), &count) &&
+            count > 0);
 }
 
 static bool op_has_valid_key(const struct holdfast_op *op)
@@ -619,7 +608,7 @@ static bool op_is_valid(const struct holdfast_op *op, bool in_txn)
 /* Appends the operations to `body` as the elements of a JSON array, and adds what they do to
  * *effects.  If an operation is invalid, returns false with a message in `why`. */
 static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n_ops,
-                    const char *list, struct effects *effects, char why[HOLDFAST_MESSAGE_MAX])
+                    const char *list, struct effects *effects, struct error_text *why)
 {
     for (size_t i = 0; i < n_ops; i++) {
         if (!op_is_valid(&ops[i], strcmp(list, "operations") != 0))
@@ -641,12 +630,12 @@ struct holdfast_result *holdfast_batch(struct holdfast *db, const struct holdfas
                                        size_t n_ops, const struct holdfast_call *call)
 {
     struct buffer body = { 0 };
-    char why[HOLDFAST_MESSAGE_MAX];
+    struct error_text why;
     struct effects effects = { 0 };
     buffer_text(&body, "{\"operations\":[");
-    if (!add_ops(&body, ops, n_ops, "operations", &effects, why)) {
+    if (!add_ops(&body, ops, n_ops, "operations", &effects, &why)) {
         buffer_free(&body);
-        return result_failure(HOLDFAST_BAD_ARGUMENT, why);
+        return result_failure(HOLDFAST_BAD_ARGUMENT, why.text);
     }
     buffer_text(&body, "]}");
     return post_json(db, "/batch", &body, effects, call, RESPONSE_BATCH);
@@ -691,16 +680,13 @@ static bool add_comparison(struct buffer *body, const struct holdfast_comparison
 }
 
 static bool add_comparisons(struct buffer *body, const struct holdfast_txn *txn,
-                            char why[HOLDFAST_MESSAGE_MAX])
+                            struct error_text *why)
 {
     for (size_t i = 0; i < txn->n_comparisons; i++) {
-        if (add_comparison(body, &txn->comparisons[i], i == 0))
-            continue;
-        snprintf(why, HOLDFAST_MESSAGE_MAX,
-                 "comparison %zu has no key of 1 to 8192 bytes, or what "
-                 "it compares is wrong",
-                 i);
-        return false;
+        if (!add_comparison(body, &txn->comparisons[i], i == 0))
+            return reject(
+                why, "comparison %zu has no key of 1 to 8192 bytes, or what it compares is wrong",
+                i);
     }
     return true;
 }
@@ -710,19 +696,19 @@ struct holdfast_result *holdfast_txn(struct holdfast *db, const struct holdfast_
 {
     struct holdfast_txn t = HOLDFAST_TXN_INIT;
     struct buffer body = { 0 };
-    char why[HOLDFAST_MESSAGE_MAX];
+    struct error_text why;
     struct effects effects = { 0 };
     memcpy(&t, txn, txn->size < sizeof(t) ? txn->size : sizeof(t));
     buffer_text(&body, "{\"if\":[");
-    bool good = add_comparisons(&body, &t, why);
+    bool good = add_comparisons(&body, &t, &why);
     buffer_text(&body, "],\"then\":[");
-    good = good && add_ops(&body, t.then_ops, t.n_then, "then", &effects, why);
+    good = good && add_ops(&body, t.then_ops, t.n_then, "then", &effects, &why);
     buffer_text(&body, "],\"else\":[");
-    good = good && add_ops(&body, t.else_ops, t.n_else, "else", &effects, why);
+    good = good && add_ops(&body, t.else_ops, t.n_else, "else", &effects, &why);
     buffer_text(&body, "]}");
     if (!good) {
         buffer_free(&body);
-        return result_failure(HOLDFAST_BAD_ARGUMENT, why);
+        return result_failure(HOLDFAST_BAD_ARGUMENT, why.text);
     }
     return post_json(db, "/txn", &body, effects, call, RESPONSE_BATCH);
 }
@@ -746,7 +732,7 @@ static struct holdfast_result *get_document(struct holdfast *db, const char *pat
     request.takes_timeout = strncmp(path, "/auth/", 6) == 0 || strncmp(path, "/leases", 7) == 0 ||
                             strncmp(path, "/quotas", 7) == 0 || strcmp(path, "/health") == 0;
     buffer_text(&target, path);
-    return request_run(db, request, &target, NULL, &c, kind);
+    return request_run(db, request, &target, &c, kind);
 }
 
 struct holdfast_result *holdfast_status(struct holdfast *db, const struct holdfast_call *call)
@@ -796,7 +782,7 @@ struct holdfast_result *holdfast_request(struct holdfast *db, const char *method
     struct request request =
         request_write(method, json.data != NULL ? "application/json" : NULL, json);
     buffer_text(&target, path);
-    return request_run(db, request, &target, NULL, &c, RESPONSE_DOCUMENT);
+    return request_run(db, request, &target, &c, RESPONSE_DOCUMENT);
 }
 
 struct holdfast_result *holdfast_get_snapshot(struct holdfast *db, const struct holdfast_sink *sink,
@@ -812,7 +798,7 @@ struct holdfast_result *holdfast_get_snapshot(struct holdfast *db, const struct 
         return result_failure(HOLDFAST_BAD_ARGUMENT, "a snapshot needs a sink");
     buffer_text(&target, "/snapshot");
     add_consistency(&target, &c);
-    return request_run(db, request, &target, NULL, &c, RESPONSE_DOCUMENT);
+    return request_run(db, request, &target, &c, RESPONSE_DOCUMENT);
 }
 
 struct holdfast_result *holdfast_backup_verified(struct holdfast *db,
@@ -832,7 +818,7 @@ struct holdfast_result *holdfast_defrag(struct holdfast *db, const struct holdfa
     if (c.timeout_ms == 0)
         c.timeout_ms = DEFRAG_TIMEOUT_MS;
     buffer_text(&target, c.consistency == HOLDFAST_STALE ? "/defrag?consistency=stale" : "/defrag");
-    return request_run(db, request, &target, NULL, &c, RESPONSE_DOCUMENT);
+    return request_run(db, request, &target, &c, RESPONSE_DOCUMENT);
 }
 
 const char *holdfast_library_version(void)

@@ -12,10 +12,9 @@
  * older header. */
 struct holdfast_call request_call_with_defaults(const struct holdfast_call *call);
 /* Runs the request with the path and query in `target`, and parses the response as `kind`.  Frees
- * the buffers `target` and `body`.  `body` is the buffer that `request.body` points into, or
- * NULL. */
+ * `target`.  If `target->failed` is set, sends nothing and returns HOLDFAST_NO_MEMORY. */
 struct holdfast_result *request_run(struct holdfast *db, struct request request,
-                                    struct buffer *target, struct buffer *body,
-                                    const struct holdfast_call *call, enum response_kind kind);
+                                    struct buffer *target, const struct holdfast_call *call,
+                                    enum response_kind kind);
 
 #endif

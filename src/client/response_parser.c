@@ -5,6 +5,7 @@
 
 #include <base/encoding/base64.h>
 #include <base/encoding/json_tree.h>
+#include <base/encoding/text.h>
 #include <base/slice.h>
 
 #include <cjson/cJSON.h>
@@ -118,10 +119,9 @@ bool response_read_key(struct result *result, const cJSON *json, struct holdfast
     return read_bytes(result, json, "key", out) && out->data != NULL && out->size > 0;
 }
 
-bool lease_id_is_valid(const char *text)
+bool response_is_id(const char *text)
 {
-    enum { DIGITS = 16 };
-    return strlen(text) == DIGITS && strspn(text, "0123456789abcdef") == DIGITS;
+    return text != NULL && text_read_id(slice_text(text), &(uint64_t){ 0 });
 }
 
 /* ---- errors */
@@ -326,10 +326,7 @@ static size_t count_prefixes(const cJSON *list)
 static int compare_bytes(const void *a, const void *b)
 {
     const struct holdfast_bytes *x = a, *y = b;
-    int order = memcmp(x->data, y->data, x->size < y->size ? x->size : y->size);
-    if (order != 0 || x->size == y->size)
-        return order;
-    return x->size < y->size ? -1 : 1;
+    return slice_compare(slice_of(x->data, x->size), slice_of(y->data, y->size));
 }
 
 /* Appends the prefixes in the JSON object `list` to the result's array `prefixes`.  The caller has
@@ -354,24 +351,31 @@ static bool read_prefixes(struct result *result, const cJSON *list)
     return true;
 }
 
+/* Appends the items of the JSON array `list`, which may be NULL, to the result's array `kvs`.  The
+ * caller has made that array large enough. */
+static bool read_kvs(struct result *result, const cJSON *list)
+{
+    struct holdfast_kv *kvs = (struct holdfast_kv *)result->public.kvs;
+    const cJSON *item;
+    cJSON_ArrayForEach(item, list)
+    {
+        if (!read_kv(result, item, &kvs[result->public.n_kvs++]))
+            return false;
+    }
+    return true;
+}
+
 static bool fill_list(struct result *result, const cJSON *json)
 {
     struct holdfast_result *r = &result->public;
-    const cJSON *list = tree_get(json, "kvs"), *item;
+    const cJSON *list = tree_get(json, "kvs");
     if (!read_number(json, "revision", &r->revision) || !read_number(json, "count", &r->count))
         return false;
     if (list == NULL) /* The response to a `count_only` request has no keys. */
         return true;
-    struct holdfast_kv *kvs = alloc_for(result, list, sizeof(*kvs));
-    if (kvs == NULL)
+    r->kvs = alloc_for(result, list, sizeof(*r->kvs));
+    if (r->kvs == NULL || !read_kvs(result, list))
         return false;
-    r->kvs = kvs;
-    cJSON_ArrayForEach(item, list)
-    {
-        struct holdfast_kv *kv = &kvs[r->n_kvs++];
-        if (!read_kv(result, item, kv))
-            return false;
-    }
     r->more = tree_is_true(json, "more");
     r->cursor = read_text(result, json, "cursor");
     r->prefixes = result_alloc(result, count_prefixes(json), sizeof(*r->prefixes));
@@ -463,17 +467,10 @@ static bool read_op_type(const cJSON *json, enum holdfast_op_type *type)
  * batch. */
 static bool read_listed(struct result *result, const cJSON *json, struct holdfast_op_result *op)
 {
-    struct holdfast_kv *kvs = (struct holdfast_kv *)result->public.kvs;
-    const cJSON *item;
-    if (!read_bytes(result, json, "prefix", &op->kv.key))
+    const cJSON *list = tree_get(json, "kvs");
+    if (!read_bytes(result, json, "prefix", &op->kv.key) || !read_kvs(result, list))
         return false;
-    cJSON_ArrayForEach(item, tree_get(json, "kvs"))
-    {
-        struct holdfast_kv *kv = &kvs[result->public.n_kvs++];
-        if (!read_kv(result, item, kv))
-            return false;
-        op->n_kvs++;
-    }
+    op->n_kvs = (uint32_t)cJSON_GetArraySize(list);
     op->more = tree_is_true(json, "more");
     op->ok = true;
     op->n_prefixes = (uint32_t)count_prefixes(json);

@@ -12,7 +12,6 @@
 /* Maps each enum holdfast_op_type to the name that a batch's JSON uses as the operation's
  * "type". */
 extern const char *const op_type_names[];
-struct cJSON;
 /* Parses a response body.  Returns NULL unless the body is exactly one JSON object.  The caller
  * frees the tree with cJSON_Delete. */
 struct cJSON *response_parse(const struct buffer *body);
@@ -22,8 +21,9 @@ void response_take_body(struct result *result, struct buffer *body, bool is_pack
 /* Reads the member "key" or "key_b64" of `json` into *out, whose bytes `result` owns.  Returns
  * false if the key is missing or empty. */
 bool response_read_key(struct result *result, const struct cJSON *json, struct holdfast_bytes *out);
-/* Returns true if `text` has the form of a lease's id, and so may become part of a path. */
-bool lease_id_is_valid(const char *text);
+/* Returns true if `text`, which may be NULL, is 16 hexadecimal digits, as a lease's id and a poll's
+ * "resume" are.  It may then become part of a URL. */
+bool response_is_id(const char *text);
 /* Returns true if `json` is a node's error for a plain HTTP request to its TLS port.  The node has
  * not processed such a request. */
 bool response_requires_tls(const struct cJSON *json);

@@ -15,8 +15,9 @@
 
 #include <base/arithmetic.h>
 #include <base/encoding/json_tree.h>
+#include <base/error_text.h>
+#include <base/os/clock.h>
 #include <client/buffer.h>
-#include <client/clock.h>
 #include <client/curl_handles.h>
 #include <client/entropy.h>
 #include <client/exchange.h>
@@ -125,7 +126,7 @@ static void learn_from(struct client_call *call, const char *node, const struct 
     char url[HOLDFAST_URL_MAX];
     call->next[0] = '\0';
     extend_deadline_by_lookup(call, exchange->lookup_ms);
-    uint64_t now = monotonic_ms();
+    uint64_t now = clock_boot_ms();
     pthread_mutex_lock(&db->lock);
     if (exchange->end != EXCHANGE_COMPLETED) {
         if (exchange->end != EXCHANGE_NO_MEMORY && exchange->end != EXCHANGE_TOO_BIG)
@@ -164,7 +165,6 @@ static enum verdict handle_failure(struct client_call *call, const char *node,
 {
     struct result *result = call->result;
     bool is_write = call->request->is_write;
-    result->public.http_status = 0;
     result->public.outcome =
         is_write && exchange->end != EXCHANGE_NOT_SENT ? HOLDFAST_UNKNOWN : HOLDFAST_NOT_APPLIED;
     switch (exchange->end) {
@@ -263,6 +263,7 @@ static enum verdict handle_redirect(struct client_call *call, const char *node,
     return CALL_TRY_NEXT;
 }
 
+/* Fills `call->result`, which is blank, from a complete response. */
 static enum verdict handle_response(struct client_call *call, const char *node,
                                     struct exchange *exchange)
 {
@@ -275,19 +276,13 @@ static enum verdict handle_response(struct client_call *call, const char *node,
     if (exchange->status == 307 || exchange->status == 308)
         return handle_redirect(call, node, exchange->location);
     cJSON *json = result->tree;
-    enum verdict verdict = CALL_DONE;
     bool accepts_any_body = call->request->wants_raw_response || call->request->sink != NULL;
-    if (exchange->status < 200 || exchange->status > 299) {
-        verdict = handle_error_response(call, node, json, exchange);
-    } else if (json == NULL && !accepts_any_body) {
-        verdict = handle_invalid_response(call, node, exchange->status);
-    } else {
-        result_error(result, HOLDFAST_OK, "%s", "");
-        r->code = "";
-        r->hint = "";
-        r->outcome = HOLDFAST_APPLIED;
-    }
-    return verdict;
+    if (exchange->status < 200 || exchange->status > 299)
+        return handle_error_response(call, node, json, exchange);
+    if (json == NULL && !accepts_any_body)
+        return handle_invalid_response(call, node, exchange->status);
+    r->outcome = HOLDFAST_APPLIED;
+    return CALL_DONE;
 }
 
 /* Returns true if the call has no other node to fall back on, because the application named one
@@ -457,7 +452,7 @@ static uint32_t random_below(uint32_t n)
 {
     uint32_t x;
     if (getentropy(&x, sizeof(x)) != 0)
-        x = (uint32_t)monotonic_ms();
+        x = (uint32_t)clock_boot_ms();
     return x % n;
 }
 
@@ -472,7 +467,7 @@ static bool back_off(struct client_call *call)
     if (pause_ms < call->retry_after_ms)
         pause_ms = call->retry_after_ms;
     call->retry_after_ms = 0;
-    uint64_t now = monotonic_ms();
+    uint64_t now = clock_boot_ms();
     if (now < call->last_resort_ms && now + pause_ms > call->last_resort_ms)
         pause_ms = (uint32_t)(call->last_resort_ms - now);
     if (now + pause_ms >= call->deadline_ms)
@@ -508,8 +503,8 @@ static bool choose_node(struct client_call *call, char node[HOLDFAST_URL_MAX])
         return false;
     for (;;) {
         pthread_mutex_lock(&db->lock);
-        bool found =
-            nodes_pick(&db->nodes, &call->round, call->request->wants_leader, monotonic_ms(), node);
+        bool found = nodes_pick(&db->nodes, &call->round, call->request->wants_leader,
+                                clock_boot_ms(), node);
         pthread_mutex_unlock(&db->lock);
         if (found)
             return true;
@@ -565,12 +560,12 @@ static void try_until_done(struct client_call *call)
 {
     char node[HOLDFAST_URL_MAX];
     while (!request_is_cancelled(call->request) && choose_node(call, node) && !is_inherited(call)) {
-        uint64_t now = monotonic_ms();
+        uint64_t now = clock_boot_ms();
         if (!has_time_for_attempt(call, now))
             break;
         round_add(&call->round, node);
         bool ready = is_ready(call, node, now);
-        now = monotonic_ms();
+        now = clock_boot_ms();
         if (ready && has_time_for_attempt(call, now) && try_node(call, node, now) == CALL_DONE)
             return;
         if (call->result->failed || is_inherited(call))
@@ -598,7 +593,7 @@ static void allow_full_wait(struct client_call *call)
 static void set_times(struct client_call *call, uint32_t timeout_ms)
 {
     const struct request *request = call->request;
-    uint64_t now = monotonic_ms();
+    uint64_t now = clock_boot_ms();
     call->timeout_ms = timeout_ms;
     call->wait_until_ms = request->wait_ms > 0 ? now + min_u64(request->wait_ms, INT64_MAX) : 0;
     call->poll_ms = WAIT_MIN_MS;
@@ -620,14 +615,11 @@ static bool prepare_next_poll(struct client_call *call)
         result->public.http_status != STATUS_STILL_WAITING)
         return false;
     const char *resume = tree_text(result->tree, "resume");
-    bool is_valid = resume != NULL && strlen(resume) == RESUME_SIZE &&
-                    strspn(resume, "0123456789abcdef") == RESUME_SIZE;
-    if (is_valid)
-        memcpy(call->resume, resume, RESUME_SIZE);
-    if (!is_valid) {
+    if (!response_is_id(resume)) {
         handle_invalid_response(call, result->public.node, STATUS_STILL_WAITING);
         return false;
     }
+    memcpy(call->resume, resume, RESUME_SIZE);
     /* The place in a queue is valid at any node, but this node is known to work. */
     snprintf(call->next, sizeof(call->next), "%s", result->public.node);
     result_clear(result);
@@ -643,13 +635,13 @@ static bool call_init(struct client_call *call, const struct holdfast_call *aske
                       char only_node[HOLDFAST_URL_MAX])
 {
     struct holdfast *db = call->db;
-    char why[HOLDFAST_MESSAGE_MAX];
+    struct error_text why;
     uint32_t timeout_ms = asked->timeout_ms == 0 ? db->timeout_ms : asked->timeout_ms;
     set_times(call, timeout_ms);
     if (asked->node != NULL) {
-        if (!url_parse(asked->node, strlen(asked->node), "", only_node, why) ||
-            !nodes_may_send(&db->nodes, only_node, why)) {
-            result_error(call->result, HOLDFAST_BAD_ARGUMENT, "%s", why);
+        if (!url_parse(asked->node, strlen(asked->node), "", only_node, &why) ||
+            !nodes_may_send(&db->nodes, only_node, &why)) {
+            result_error(call->result, HOLDFAST_BAD_ARGUMENT, "%s", why.text);
             return false;
         }
         call->only_node = only_node;

@@ -5,7 +5,6 @@
 #include <client/tls_errors.h>
 
 #include <base/encoding/pem.h>
-#include <base/error_text.h>
 #include <client/buffer.h>
 #include <client/curl_handles.h>
 #include <client/fork.h>
@@ -76,26 +75,21 @@ static bool check_file(const char *path, enum pem_kind kind, struct error_text *
     return ok;
 }
 
-bool tls_check_files(const struct holdfast *db, char why[HOLDFAST_MESSAGE_MAX])
+bool tls_check_files(const struct holdfast *db, struct error_text *why)
 {
     const char *const files[] = { db->cacert, db->cert, db->key };
     const char *const options[] = { "cacert", "cert", "key" };
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
         /* The message for a missing file would print the "name", and so a private key. */
-        if (files[i] != NULL && strstr(files[i], "-----BEGIN") != NULL) {
-            snprintf(why, HOLDFAST_MESSAGE_MAX,
-                     "%s must be the name of a file, not the PEM text in it", options[i]);
-            return false;
-        }
+        if (files[i] != NULL && strstr(files[i], "-----BEGIN") != NULL)
+            return reject(why, "%s must be the name of a file, not the PEM text in it", options[i]);
     }
-    struct error_text problem = { "a client certificate needs its key, and a key its certificate: "
-                                  "give both cert and key" };
-    if (check_file(db->cacert, PEM_CERTIFICATES, &problem) &&
-        check_file(db->cert, PEM_CERTIFICATES, &problem) &&
-        check_file(db->key, PEM_KEY, &problem) && (db->cert == NULL) == (db->key == NULL))
-        return true;
-    snprintf(why, HOLDFAST_MESSAGE_MAX, "%.*s", HOLDFAST_MESSAGE_MAX - 1, problem.text);
-    return false;
+    if (!check_file(db->cacert, PEM_CERTIFICATES, why) ||
+        !check_file(db->cert, PEM_CERTIFICATES, why) || !check_file(db->key, PEM_KEY, why))
+        return false;
+    return (db->cert == NULL) == (db->key == NULL) ||
+           reject(why, "a client certificate needs its key, and a key its certificate: give both "
+                       "cert and key");
 }
 
 /* CURLOPT_SSLVERSION is deliberately not set.  Any value would override the system's minimum TLS

@@ -3,6 +3,7 @@
 #ifndef CLIENT_TLS_ERRORS_H
 #define CLIENT_TLS_ERRORS_H
 
+#include <base/error_text.h>
 #include <client/exchange.h>
 #include <holdfast/client.h>
 
@@ -13,7 +14,7 @@
 bool token_is_valid(const char *token);
 /* Returns false, with a message in `why`, if one of the handle's TLS files cannot be read, or if
  * only one of the certificate and its key was given. */
-bool tls_check_files(const struct holdfast *db, char why[HOLDFAST_MESSAGE_MAX]);
+bool tls_check_files(const struct holdfast *db, struct error_text *why);
 void tls_set_curl_options(CURL *curl, const struct holdfast *db);
 /* Writes to `out->error` and `out->hint` that the node was addressed by http:// but expects TLS. */
 void tls_explain_required(const char *node, struct exchange *out);

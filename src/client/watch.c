@@ -5,8 +5,8 @@
  * several lines, which are merged before the application sees them.  When the stream ends with a
  * transient error, the next request goes to another node. */
 #include <base/encoding/json_tree.h>
+#include <base/os/clock.h>
 #include <client/buffer.h>
-#include <client/clock.h>
 #include <client/fork.h>
 #include <client/handle.h>
 #include <client/nodes.h>
@@ -215,7 +215,7 @@ static struct result *run_once(struct watching *w, struct holdfast *db,
      * watch's next request goes to another node. */
     if (result != NULL && w->end_error != NULL && w->is_transient) {
         pthread_mutex_lock(&db->lock);
-        nodes_on_failure(&db->nodes, result->public.node, monotonic_ms());
+        nodes_on_failure(&db->nodes, result->public.node, clock_boot_ms());
         pthread_mutex_unlock(&db->lock);
     }
     if (w->end_error != NULL && handle_renew_token(db, &w->end_error->public, token_version))

@@ -70,8 +70,9 @@ void accept_count(struct http_server *server)
     require_memory(event_add(server->burst_pause, &(struct timeval){ 0 }) == 0);
 }
 
-void accept_end_burst(struct http_server *server)
+void accept_end_burst(evutil_socket_t, short, void *arg)
 {
+    struct http_server *server = arg;
     server->accepts_in_burst = 0;
     update_listeners(server);
 }

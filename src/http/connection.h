@@ -27,7 +27,7 @@ void accept_resume(struct http_server *server);
  * connections could block the loop. */
 void accept_count(struct http_server *server);
 /* Ends the pause that accept_count began.  The timer server->burst_pause calls this function. */
-void accept_end_burst(struct http_server *server);
+void accept_end_burst(evutil_socket_t, short, void *server);
 
 /* Creates the connection for an accepted socket, and passes the socket to evhttp.  `secure` selects
  * TLS. */

@@ -78,12 +78,6 @@ static void on_at_limit(evutil_socket_t fd, short what, void *server)
     evict_for_connections(server);
 }
 
-static void on_burst_pause_end(evutil_socket_t fd, short what, void *server)
-{
-    (void)fd, (void)what;
-    accept_end_burst(server);
-}
-
 static void call_after_input(evutil_socket_t, short, void *arg)
 {
     struct http_server *server = arg;
@@ -206,7 +200,7 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     server->arg = arg;
     TAILQ_INIT(&server->connections);
     server->at_limit = http_event_new(base, 0, -1, 0, on_at_limit, server);
-    server->burst_pause = http_event_new(base, PRIORITY_LOWEST, -1, 0, on_burst_pause_end, server);
+    server->burst_pause = http_event_new(base, PRIORITY_LOWEST, -1, 0, accept_end_burst, server);
     server->after_input.timer =
         http_event_new(base, PRIORITY_LOWEST, -1, 0, call_after_input, server);
     stranger_queue_init(&server->strangers, base, connection_read_queued);

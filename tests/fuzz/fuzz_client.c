@@ -105,18 +105,19 @@ static void fuzz_error(struct slice body)
 /* What is canonical stays as it is when it is read again. */
 static void fuzz_url(struct slice text)
 {
-    char url[HOLDFAST_URL_MAX], again[HOLDFAST_URL_MAX], why[HOLDFAST_MESSAGE_MAX];
+    char url[HOLDFAST_URL_MAX], again[HOLDFAST_URL_MAX];
+    struct error_text why;
     struct nodes nodes = { 0 };
-    if (url_parse(text.data, text.size, "", url, why)) {
+    if (url_parse(text.data, text.size, "", url, &why)) {
         FUZZ_MUST(strlen(url) < HOLDFAST_URL_MAX);
-        FUZZ_MUST(url_parse(url, strlen(url), "", again, why));
+        FUZZ_MUST(url_parse(url, strlen(url), "", again, &why));
         FUZZ_MUST(strcmp(url, again) == 0);
     }
     char *endpoints = malloc(text.size + 1);
     FUZZ_MUST(endpoints != NULL);
     memcpy(endpoints, text.data, text.size);
     endpoints[text.size] = '\0';
-    if (nodes_init(&nodes, endpoints, false, why)) {
+    if (nodes_init(&nodes, endpoints, false, &why)) {
         FUZZ_MUST(nodes.n_endpoints >= 1 && nodes.n_endpoints <= HOLDFAST_ENDPOINTS_MAX);
         FUZZ_MUST(nodes_find_endpoint(&nodes, nodes.slots[0].url, nodes.slots[0].url, url));
         nodes_find_endpoint(&nodes, nodes.slots[0].url, endpoints, url);
