@@ -8,7 +8,6 @@ import sources
 
 # Concepts that have a file in each of these folders.
 LAYERED = {
-    "clock.c": {"base/os", "client"},  # the library does not link src/base
     "configuration.c": {"statemachine", "wire"},
     "idempotency.c": {"api", "client", "statemachine"},
     "leases.c": {"api/rest", "client", "node/requests/leases"},
