@@ -194,7 +194,7 @@ class Corruption(unittest.TestCase):
             node.start()
             self.expect_corruption_exit(node, "a page is damaged or missing", "holdfast recover")
 
-    def test_a_list_with_a_corrupt_value_fails(self):
+    def test_a_list_with_a_corrupt_value_fails_and_no_key_is_logged(self):
         with ChaosCluster(1, "--flush-interval=100ms", environment=PATIENT) as cluster:
             (node,) = settle(cluster)
             self.fill(node)
@@ -206,6 +206,8 @@ class Corruption(unittest.TestCase):
             except OSError:
                 pass
             self.expect_corruption_exit(node, "damaged row", "holdfast recover")
+            self.assertIn("does not match its checksum", node.log())
+            self.assertNotIn("key11", node.log())
 
 
 class Directories(unittest.TestCase):

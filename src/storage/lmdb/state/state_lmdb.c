@@ -373,18 +373,6 @@ static void state_read_end(struct state_store *store)
     loop_reader_end(self(store)->env->env);
 }
 
-/* Percent-encodes the key for a log line, because a key may contain any byte. */
-static void print_key(struct slice key, char *out, size_t size)
-{
-    const unsigned char *bytes = key.data;
-    size_t used = 0;
-    out[0] = '\0';
-    for (size_t i = 0; i < key.size && used + 4 < size; i++) {
-        bool plain = bytes[i] > ' ' && bytes[i] < 0x7f && bytes[i] != '%';
-        used += (size_t)snprintf(out + used, size - used, plain ? "%c" : "%%%02X", bytes[i]);
-    }
-}
-
 /* Verifies the checksum at the end of `stored`, and sets *value to the bytes before the checksum.
  * Adds any time spent waiting for the disk to `state->base.waited_us`.
  *
@@ -402,10 +390,9 @@ static enum err load(struct state_lmdb *state, enum state_table table, struct sl
         state->base.verified_fragments += key_fragments(key) - 1;
     if (err == OK)
         return OK;
-    char printed[512];
-    print_key(key, printed, sizeof printed);
-    log_error("a stored value does not match its checksum", "path=%s table=%s key=%s", state->path,
-              state_table_names[table], printed);
+    /* A key may be a secret, so only `holdfast doctor` names the row. */
+    log_error("a stored value does not match its checksum", "path=%s table=%s", state->path,
+              state_table_names[table]);
     return err;
 }
 
