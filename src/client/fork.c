@@ -22,7 +22,9 @@
 #include <client/handle.h>
 
 #include <fcntl.h>
+#include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* While a request waits for the network, it checks at least this often whether the application has
@@ -43,9 +45,18 @@ static struct connection *abandoned;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* Protects `handles` and `sockets`. */
 static struct holdfast *handles;
-/* One byte for each file descriptor.  The byte is 1 if the descriptor is one of this library's
- * sockets. */
+/* A uint64_t for each file descriptor: the socket_id of this library's socket, or 0.
+ *
+ * libcurl 7.88 to 8.1 does not call close_socket when it abandons a connection attempt (curl's pull
+ * request 11439).  So a descriptor in this table may belong to the application by now. */
 static struct buffer sockets;
+
+/* Returns a number that tells the socket `fd` from others, or 0 if `fd` is no socket. */
+static uint64_t socket_id(int fd)
+{
+    struct stat about;
+    return fstat(fd, &about) == 0 && S_ISSOCK(about.st_mode) ? (uint64_t)about.st_ino + 1 : 0;
+}
 
 static void before_fork(void)
 {
@@ -89,8 +100,9 @@ static void disconnect(int fd)
 static void in_child(void)
 {
     generation++;
-    for (size_t fd = 0; fd < sockets.size; fd++)
-        if (sockets.data[fd])
+    const uint64_t *ids = (const void *)sockets.data;
+    for (size_t fd = 0; fd < sockets.size / sizeof *ids; fd++)
+        if (ids[fd] != 0 && ids[fd] == socket_id((int)fd))
             disconnect((int)fd);
     sockets.size = 0;
     for (struct holdfast *db = handles; db != NULL; db = db->next) {
@@ -156,17 +168,17 @@ void fork_remove_handle(struct holdfast *db)
     pthread_mutex_unlock(&lock);
 }
 
-/* Records whether `fd` is a socket of this library (`ours`).  Returns false if `ours` is true and
- * there was no memory to record that. */
-static bool mark_socket(int fd, bool ours)
+/* Sets the entry of `fd` in `sockets`.  Returns false if there was no memory for it. */
+static bool mark_socket(int fd, uint64_t id)
 {
+    size_t at = (size_t)fd * sizeof id;
     pthread_mutex_lock(&lock);
     sockets.failed = false;
-    while (ours && sockets.size <= (size_t)fd && !sockets.failed)
-        buffer_add(&sockets, "", 1);
-    bool fits = (size_t)fd < sockets.size;
+    while (id != 0 && sockets.size <= at && !sockets.failed)
+        buffer_add(&sockets, &(uint64_t){ 0 }, sizeof id);
+    bool fits = at < sockets.size;
     if (fits)
-        sockets.data[fd] = ours;
+        memcpy(sockets.data + at, &id, sizeof id);
     pthread_mutex_unlock(&lock);
     return fits;
 }
@@ -183,7 +195,7 @@ static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_so
     if (fd < 0)
         return CURL_SOCKET_BAD;
     tcp_setup_client(fd);
-    if (mark_socket(fd, true))
+    if (mark_socket(fd, socket_id(fd)))
         return fd;
     close(fd);
     return CURL_SOCKET_BAD;
@@ -192,7 +204,7 @@ static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_so
 static int close_socket(void *arg, curl_socket_t fd)
 {
     (void)arg;
-    mark_socket(fd, false);
+    mark_socket(fd, 0);
     return close(fd);
 }
 

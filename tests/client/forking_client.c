@@ -62,6 +62,31 @@ static void end_child(void)
     CHECK(waitpid(child, &status, 0) == child && status == 0);
 }
 
+/* The application's descriptors get the numbers of sockets that have failed to connect. */
+static void timeouts(void)
+{
+    struct sockaddr_in address = { .sin_family = AF_INET, .sin_addr = { htonl(INADDR_LOOPBACK) } };
+    socklen_t size = sizeof address;
+    int deaf = socket(AF_INET, SOCK_STREAM, 0), pairs[4][2];
+    CHECK(bind(deaf, (struct sockaddr *)&address, size) == 0 &&
+          getsockname(deaf, (struct sockaddr *)&address, &size) == 0);
+    /* This connection fills the backlog, so that the library's attempts time out. */
+    CHECK(listen(deaf, 0) == 0 &&
+          connect(socket(AF_INET, SOCK_STREAM, 0), (struct sockaddr *)&address, size) == 0);
+    char node[32], byte;
+    snprintf(node, sizeof node, "http://127.0.0.1:%d", ntohs(address.sin_port));
+    struct holdfast_call call = HOLDFAST_CALL_INIT;
+    call.node = node;
+    call.timeout_ms = 500;
+    CHECK(error_of(holdfast_get(db, holdfast_text("key"), &call)) != HOLDFAST_OK);
+    for (int i = 0; i < 4; i++)
+        CHECK(socketpair(AF_UNIX, SOCK_STREAM, 0, pairs[i]) == 0);
+    if ((child = fork()) == 0)
+        for (int i = 0; i < 4; i++)
+            CHECK(write(pairs[i][0], "x", 1) == 1 && read(pairs[i][1], &byte, 1) == 1);
+    end_child();
+}
+
 static void connections(void)
 {
     write_and_read(db, 1);
@@ -208,11 +233,10 @@ int main(int argc, char **argv)
     static const struct {
         const char *name;
         void (*run)(void);
-    } scenarios[] = { { "connections", connections },
-                      { "locks", locks },
-                      { "watches", watches },
-                      { "waiters", waiters },
-                      { "threads", threads } };
+    } scenarios[] = {
+        { "connections", connections }, { "timeouts", timeouts }, { "locks", locks },
+        { "watches", watches },         { "waiters", waiters },   { "threads", threads }
+    };
     CHECK(argc == 4);
     url = argv[1];
     options.cacert = argv[2][0] != '\0' ? argv[2] : NULL;

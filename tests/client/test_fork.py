@@ -42,6 +42,10 @@ class Fork(Scenarios):
         with Cluster(1, environment=PATIENT) as cluster:
             self.run_scenarios(cluster.nodes[0].url, "", (C, "connections"), (PYTHON, "connections"))
 
+    def test_a_failed_connection_costs_the_child_no_descriptor(self):
+        with Cluster(1, environment=PATIENT) as cluster:
+            self.run_scenarios(cluster.nodes[0].url, "", (C, "timeouts"))
+
     def test_the_parent_keeps_its_tls_sessions_locks_and_watches(self):
         self.run_with_tls(
             (C, "connections", "locks", "watches", "waiters"),
