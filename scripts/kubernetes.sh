@@ -45,7 +45,8 @@ check_kubernetes() {
     say "testing"
     trap 'kill $(jobs -p) 2>/dev/null; exit 1' INT TERM
     for test in "$top"/tests/kubernetes/test_*.py; do
-        while [ "$(jobs -rp | wc -l)" -ge 3 ]; do sleep 1; done
+        # No polling: bash forgets the status of an ended test once another of its children gets the same pid.
+        [ "$(jobs -rp | wc -l)" -lt 3 ] || wait -n || true
         log=$folder/$(basename "$test" .py).log
         top_builddir=$top/build-static HOLDFAST=$top/build-static/release/holdfast \
             "$top/tests/run" "$test" >"$log" 2>&1 &
