@@ -119,4 +119,6 @@ def supersede(run):
         node.start()
     wait_for("the old cluster has a leader", cluster.leader)
     wait_for(f"{holder.name} answers", holder.status)
+    # The revision's jump ends a list that has begun before it.  A write waits for the jump.
+    assert ask(holder, "DELETE", "/kv?prefix=absent/").status == 200
     assert lasting_keys(run, holder) == content, "the old cluster has lost data"
