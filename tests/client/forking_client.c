@@ -67,12 +67,13 @@ static void timeouts(void)
 {
     struct sockaddr_in address = { .sin_family = AF_INET, .sin_addr = { htonl(INADDR_LOOPBACK) } };
     socklen_t size = sizeof address;
-    int deaf = socket(AF_INET, SOCK_STREAM, 0), pairs[4][2];
+    int deaf = socket(AF_INET, SOCK_STREAM, 0), filler = socket(AF_INET, SOCK_STREAM, 0);
+    int pairs[4][2];
+    CHECK(deaf >= 0 && filler >= 0);
     CHECK(bind(deaf, (struct sockaddr *)&address, size) == 0 &&
           getsockname(deaf, (struct sockaddr *)&address, &size) == 0);
     /* This connection fills the backlog, so that the library's attempts time out. */
-    CHECK(listen(deaf, 0) == 0 &&
-          connect(socket(AF_INET, SOCK_STREAM, 0), (struct sockaddr *)&address, size) == 0);
+    CHECK(listen(deaf, 0) == 0 && connect(filler, (struct sockaddr *)&address, size) == 0);
     char node[32], byte;
     snprintf(node, sizeof node, "http://127.0.0.1:%d", ntohs(address.sin_port));
     struct holdfast_call call = HOLDFAST_CALL_INIT;
